@@ -46,8 +46,8 @@ _SCROLL: Final = """async () => {
   const tasks = [0];
   const note = (list) => tasks.push(...list.getEntries().map((one) => one.duration));
   new PerformanceObserver(note).observe({ type: "longtask" });
-  for (let frame = 0; frame < 600; frame++) {
-    scrollBy(0, frame < 300 ? 60 : document.documentElement.scrollHeight / 300);
+  for (let frame = 0; frame < 200; frame++) {
+    scrollBy(0, frame < 100 ? 60 : document.documentElement.scrollHeight / 100);
     await new Promise(requestAnimationFrame);
   }
   return Math.max(...tasks);

@@ -64,7 +64,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
 from capsa.api.thumbnails.update import update_thumbnails
-from capsa.api.thumbnails.viewer import Viewer
+from capsa.api.thumbnails.viewer import Abandoned, Viewer
 from capsa.client.catalog.writer import Expected
 from capsa.client.files.media import concerns_photo
 from capsa.client.puts.jobs import Progress, ignore_progress
@@ -475,12 +475,21 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def thumbnail(
-        self, key: str, *, version: str | int | None = None, at: When | None = None, large: bool = False
+        self,
+        key: str,
+        *,
+        version: str | int | None = None,
+        at: When | None = None,
+        large: bool = False,
+        abandoned: Abandoned = None,
     ) -> bytes:
-        """Return a small WebP picture of a photo, or a `large` one of 1,600 pixels; `NotFoundError` if it has none."""
+        """Return a small WebP picture of a photo, or a `large` one of 1,600 pixels; `NotFoundError` if it has none.
+
+        Missing ones are made one at a time. If a call is `abandoned` when its turn comes, `BusyError` is raised.
+        """
         refuse_caps(key)
         connection = await self._for(key, at, version)
-        return await self._viewer.picture(connection, key, _text(version), large=large)
+        return await self._viewer.picture(connection, key, _text(version), large=large, abandoned=abandoned)
 
     async def update_thumbnails(self) -> int:
         """Store the thumbnails that this computer's photos lack, and free unused ones; return how many were tried."""

@@ -22,7 +22,7 @@ from capsa.client.thumbnails.index import open_indexes
 from capsa.core.files.caps import parse_cap
 from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.core.thumbnails.references import attach
-from capsa.errors import NoSpaceError, NotFoundError, UnreachableError
+from capsa.errors import BusyError, NoSpaceError, NotFoundError, UnreachableError
 from tests.api.household import household
 from tests.photos import colour_of, photo
 
@@ -168,6 +168,15 @@ async def test_a_photo_that_was_out_of_reach_is_tried_again(ann, monkeypatch):
     assert await ann.update_thumbnails() == 1
 
 
+async def test_no_photo_is_fetched_for_a_browser_that_has_scrolled_on(ann, originals):
+    async def has_left():
+        return True
+
+    with pytest.raises(BusyError):
+        await ann.thumbnail("Rome/a.jpg", abandoned=has_left)
+    assert not originals
+
+
 async def test_an_update_whose_time_is_up_leaves_the_rest_to_the_next(house, ann):
     connection = await house.connect("ann")
     assert await update_thumbnails(connection, seconds=0) == 0
@@ -226,3 +235,12 @@ async def test_a_scheduled_backup_makes_them_from_the_folder_and_its_album_follo
     assert colour_of(await bob.thumbnail("@ann/Pictures/b.jpg")) == "blue"
     assert colour_of(await ann.thumbnail("Pictures/a.jpg", at="latest")) == "red"
     assert not originals
+
+
+async def test_all_of_a_large_album_gets_thumbnails_that_come_later(house, ann, originals):
+    await ann.write_several([NewFile(f"Rome/{number:03}.jpg", photo("red")) for number in range(600)])
+    await ann.publish("Rome")
+    async with AsyncClient(house.network.root / "ann") as writer:
+        await writer.update_thumbnails()
+    assert colour_of(await (await house.client("bob")).thumbnail("@ann/Rome/500.jpg")) == "red"
+    assert len(originals) == 2

@@ -28,8 +28,11 @@ from capsa.core.ids import OwnerId, format_id
 from capsa.core.publications import check_folder_name, combine
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
+from capsa.runtime import loop_time
 
 _LOCK = "publishing"
+_NAMES_SECONDS = 2.0
+"""For how long the members' names serve to open albums: a screen of photos does that forty times."""
 
 
 class PublishedFolder(Struct, frozen=True):
@@ -141,7 +144,7 @@ async def open_published(connection: HomeConnection, path: str) -> Contents:
 
     Raises `NotFoundError` if there is none, and `UsageError` if two members have this name.
     """
-    members, publishers = await _read(connection)
+    members, publishers = await _read(connection, _NAMES_SECONDS)
     found = find_folder(path, publishers, members)
     if (last := connection.catalog.album) is None or last[0] != found:
         contents = OthersContents(connection.link, found.folder.listing, found.folder.key, found.path)
@@ -166,11 +169,14 @@ async def means_published(connection: HomeConnection, key: str) -> bool:
     return key.startswith(SIGN) and not await (await connection.contents()).views(KeyRange.under(key), 1)
 
 
-async def _read(connection: HomeConnection) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
-    """Return the names of all members, and those who publish something, by name."""
+async def _read(connection: HomeConnection, age_max: float = 0.0) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
+    """Return the names of all members, at most `age_max` seconds old, and those who publish something now."""
     values = await read_publications(connection.link, connection.home.network)
-    roster = await read_roster(connection.link, connection.home.network)
-    members = {owner: roster.name_of(owner) for owner in roster.members}
+    read_at, members = connection.catalog.members
+    if loop_time() - read_at >= age_max or any(value.owner not in members for value in values):
+        roster = await read_roster(connection.link, connection.home.network)
+        members = {owner: roster.name_of(owner) for owner in roster.members}
+        connection.catalog.members = loop_time(), members
     publishers = [
         PublishingMember(owner, members[owner], combine([value for value in values if value.owner == owner]))
         for owner in {value.owner for value in values} & members.keys()

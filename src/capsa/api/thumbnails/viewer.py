@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeAlias
 
 from capsa.api.catalog.lookup import find_version
 from capsa.api.home.connection import HomeConnection
@@ -17,10 +17,13 @@ from capsa.core.files.caps import Cap
 from capsa.core.files.names import spellings
 from capsa.core.thumbnails.pictures import is_photo
 from capsa.core.thumbnails.references import attached_to
-from capsa.errors import NotFoundError
+from capsa.errors import BusyError, NotFoundError
 from capsa.runtime import Lane
 
 _FAILURES_MAX: Final = 256
+
+Abandoned: TypeAlias = Callable[[], Awaitable[bool]] | None
+"""Tells whether the asker has left, as a browser does that scrolls on."""
 
 
 class Viewer:
@@ -35,13 +38,15 @@ class Viewer:
         """What the cache may not have: failures of large pictures, and all on a full disk."""
         self.close = self._renderer.close
 
-    async def picture(self, connection: HomeConnection, key: str, version: str | None, *, large: bool) -> bytes:
+    async def picture(
+        self, connection: HomeConnection, key: str, version: str | None, *, large: bool, abandoned: Abandoned
+    ) -> bytes:
         """Return a WebP picture; `NotFoundError` if none can be made. Raises as reading the photo does."""
         photo = await find_version(connection, spellings(key), version)
         if is_photo(photo):
             cap = None if large else attached_to(photo) or await self._find(connection, photo)
             stored = None if cap is None else await fetch_thumbnail(connection.link, cap)
-            if picture := stored or await self._make(connection, photo, large=large):
+            if picture := stored or await self._make(connection, photo, large=large, abandoned=abandoned):
                 return picture
         raise NotFoundError(f"No picture can be made of {photo.key}.", "Download the file to open it.")
 
@@ -52,7 +57,9 @@ class Viewer:
             self._on_due()
         return (await find_thumbnails(last[1], [photo]) or {}).get(photo.digest)
 
-    async def _make(self, connection: HomeConnection, photo: VersionEntry, *, large: bool) -> bytes:
+    async def _make(
+        self, connection: HomeConnection, photo: VersionEntry, *, large: bool, abandoned: Abandoned
+    ) -> bytes:
         cache, attempt = ThumbnailCache(connection), (photo.page_id, photo.size, large)
 
         async def recall() -> bytes | None:
@@ -62,6 +69,8 @@ class Viewer:
         if (picture := await recall()) is not None:
             return picture
         async with self._turn:
+            if abandoned is not None and await abandoned():
+                raise BusyError("This picture was not made, since its request has ended.")
             if (picture := await recall()) is None:  # another request may have made it meanwhile
                 picture = await self._renderer.render_stored(connection, photo, large=large)
                 if not picture:

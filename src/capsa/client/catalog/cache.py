@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from math import inf
 from typing import Final
 
 from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.catalog.spent import SpentIndex
 from capsa.client.link import HomeLink
+from capsa.core.ids import OwnerId
 
 IDLE_SECONDS: Final = 60.0
 """After so long without a look, all is dropped: a program that waits needs no memory for it."""
@@ -24,6 +26,8 @@ class CatalogCache:
         """What a reader has made of the last catalog, and wants dropped with it."""
         self.album: tuple[object, Contents] | None = None
         """The published folder that was read last, with its pages."""
+        self.members: tuple[float, dict[OwnerId, str]] = -inf, {}
+        """When the names of the members were read for that, and these."""
         self.thumbnails: tuple[Contents, Contents] | None = None
         """A catalog, and the indexes of thumbnails that it points to."""
         self._spent = spent

@@ -5,7 +5,6 @@ Both are notes (`capsa.core.catalog.notes`), which every release keeps, and none
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -47,9 +46,10 @@ def write_pointer(pointer: Pointer, dot: Dot, lamport: int) -> RemovalEntry:
 
 def read_pointer(note: RemovalEntry) -> Pointer | None:
     """Return the pointer in an entry, if it has one that can be read."""
-    with suppress(FormatError):
+    try:
         return decode(Pointer, data_in(note, _MARK) or b"", size_max=ATTRIBUTES_SIZE_MAX, grows=True)
-    return None
+    except FormatError:
+        return None
 
 
 def index_entry(photo: VersionEntry, thumbnail: Cap, claim: ClaimId) -> VersionEntry:
@@ -65,7 +65,8 @@ def attach(version: VersionEntry, thumbnail: Cap | None) -> VersionEntry:
 
 def attached_to(version: VersionEntry) -> Cap | None:
     """Return the cap that an album gives for the thumbnail of a version."""
-    with suppress(FormatError):
+    try:
         found = decode(_Attached, attributes_of(version), size_max=ATTRIBUTES_SIZE_MAX, grows=True)
         return Cap(found.root, found.key)
-    return None
+    except FormatError:
+        return None

@@ -26,7 +26,9 @@ class WhichPicture(Struct, frozen=True):
 @routes.add("GET", "/api/v1/thumbnails/{key:path}", gives=MEDIA_TYPE)
 async def get_thumbnail(call: Call, query: WhichPicture) -> Response:
     """Fetch a small picture of a photo."""
-    picture = await call.client.thumbnail(call.key, version=query.version, at=query.at, large=query.large)
+    picture = await call.client.thumbnail(
+        call.key, version=query.version, at=query.at, large=query.large, abandoned=call.request.is_disconnected
+    )
     is_fixed = query.version and not query.version.isdecimal()  # a number may come to mean another version
     headers = {
         "cache-control": _LASTING if is_fixed else "private, no-cache",
