@@ -1,0 +1,187 @@
+"""Read files into a ZIP archive that is sent while it is made, with the next few megabytes fetched ahead."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import stat
+import zlib
+from collections import deque
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import aclosing, suppress
+from functools import partial
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct, field
+
+from capsa.client.gets.blocks import LastingBlocks, ManyBlocks
+from capsa.client.gets.reader import FileReader
+from capsa.client.gets.reader import _check_digest as check_digest
+from capsa.client.gets.restore import _check_root as check_root
+from capsa.client.gets.restore import _pack_by_pack as pack_by_pack
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.filenames import unspell
+from capsa.core.files.pages import Kind, Root
+from capsa.core.files.zip_format import Member, ZipLayout
+from capsa.core.ids import BlockId
+from capsa.errors import CapsaError, LostConnectionError
+from capsa.runtime import Lane, Workers, concurrently
+
+REPORT_NAME: Final = "NOT IN THIS ARCHIVE.txt"
+_REPORTED_MAX: Final = 10_000
+_PIECE_SIZE: Final = 4 * 1024 * 1024
+_FILES_TOGETHER: Final = 64
+_AHEAD: Final = 3
+"""Pieces of a large file, or groups of small ones, that are fetched at once."""
+_MODES: Final = {Kind.FILE: stat.S_IFREG | 0o600, Kind.FOLDER: stat.S_IFDIR | 0o700, Kind.LINK: stat.S_IFLNK | 0o777}
+"""Types, and the permissions without which the person could not use what was extracted."""
+
+
+class _Piece(Struct, frozen=True):
+    """Bytes of a version from `start` on, with its root page; or the error of reading them."""
+
+    version: VersionEntry
+    root: Root | CapsaError
+    start: int = 0
+    data: bytes = b""
+
+
+class _LargeFile(Struct):
+    """A member whose header and first bytes are `written`."""
+
+    member: Member
+    written: int = 0
+    crc: int = 0
+    digest: blake3 = field(default_factory=blake3)
+
+
+class Archiver:
+    """Makes one archive. Names are the keys without the prefix `base`.
+
+    A file that cannot be read ends it with that error, unless it is `lenient`: then a text in the archive names the
+    file. Another member's files are not `trusted`: their links are left out in the same way, since they may lead out.
+    """
+
+    def __init__(self, blocks: ManyBlocks, workers: Workers, base: str, *, trusted: bool, lenient: bool) -> None:
+        self._blocks = blocks
+        self._reader = FileReader(LastingBlocks(blocks), workers=workers)
+        self._workers = workers
+        self._base = base
+        self._trusted = trusted
+        self._lenient = lenient
+        self._layout = ZipLayout()
+        self._large: _LargeFile | None = None
+        self._given_up: VersionEntry | None = None
+        self._report: list[str] = []
+        self.left_out = 0
+        """How many files are not in the archive."""
+
+    async def stream(self, versions: AsyncIterator[VersionEntry], now: float) -> AsyncGenerator[bytes, None]:
+        """Yield the bytes of the archive of some versions. Close the generator to end early."""
+        ahead: deque[asyncio.Future[Sequence[_Piece]]] = deque()
+        try:  # no task group: the caller may take each item in a task of its own
+            async with aclosing(self._reads(versions)) as reads:
+                while True:
+                    while len(ahead) < _AHEAD and (read := await anext(reads, None)):
+                        ahead.append(asyncio.ensure_future(read()))
+                    if not ahead:
+                        break
+                    for data in await self._workers.run(Lane.READ, self._lay_out, await ahead.popleft()):
+                        yield data
+        finally:
+            for task in ahead:
+                task.cancel()
+            await asyncio.gather(*ahead, return_exceptions=True)
+        if self.left_out:
+            more = self.left_out - len(self._report)
+            text = "".join([*self._report, f"and {more:,} more\n" if more else ""]).encode()
+            member = Member(REPORT_NAME.encode(), len(text), _MODES[Kind.FILE], int(now))
+            yield self._layout.header(member, zlib.crc32(text)) + text
+        for data in self._layout.directory():
+            yield data
+
+    # --- reading
+
+    async def _reads(
+        self, versions: AsyncIterator[VersionEntry]
+    ) -> AsyncGenerator[Callable[[], Awaitable[Sequence[_Piece]]], None]:
+        small, size = list[VersionEntry](), 0
+        async for version in pack_by_pack(versions, {}):
+            if small and (size + version.size > _PIECE_SIZE or len(small) == _FILES_TOGETHER):
+                yield partial(self._read_all, small)
+                small, size = [], 0
+            if version.size <= _PIECE_SIZE:
+                small.append(version)
+                size += version.size
+                continue
+            for start in range(0, version.size, _PIECE_SIZE):
+                if self._given_up is version:
+                    break
+                yield partial(self._read_all, [version], start)
+        if small:
+            yield partial(self._read_all, small)
+
+    async def _read_all(self, versions: Sequence[VersionEntry], start: int = 0) -> Sequence[_Piece]:
+        roots: dict[BlockId, memoryview] = {}
+        if len(wanted := [one.cap.root for one in versions if not one.packing]) > 1:
+            with suppress(CapsaError):  # each file will report it
+                roots.update(await self._blocks.fetch_several(wanted))
+        return await concurrently(self._read(one, start, roots.get(one.cap.root)) for one in versions)
+
+    async def _read(self, version: VersionEntry, start: int, block: memoryview | None) -> _Piece:
+        try:
+            check_root(root := await self._reader.open(version.cap, block), version)
+            if not (root := await self._reader.inlined(root)).entries:
+                return _Piece(version, root, 0, unspell(root.link_target) or bytes(root.inline))
+            await self._reader.read(root, out := io.BytesIO(), start=start, stop=start + _PIECE_SIZE)
+            return _Piece(version, root, start, out.getvalue())
+        except CapsaError as error:
+            return _Piece(version, error)
+
+    # --- writing, on a lane
+
+    def _lay_out(self, pieces: Sequence[_Piece]) -> list[bytes]:
+        out: list[bytes] = []
+        for piece in pieces:
+            try:
+                out += self._bytes_of(piece) if piece.version is not self._given_up else ()
+            except CapsaError as error:
+                if not self._lenient or isinstance(error, LostConnectionError):
+                    error.message = f"{piece.version.key} cannot be read. {error.message}"
+                    raise
+                self._leave_out(piece.version, error.message)
+        return out if len(pieces) == 1 else [b"".join(out)]
+
+    def _bytes_of(self, piece: _Piece) -> list[bytes]:
+        version, root, data = piece.version, piece.root, piece.data
+        if isinstance(root, CapsaError):
+            raise root
+        if version.kind is Kind.LINK and not self._trusted:
+            self._leave_out(version, "It is a link of another member.")
+            return []
+        if version.size <= _PIECE_SIZE:
+            return [self._layout.header(self._member(version, root, len(data)), zlib.crc32(data)), data]
+        large = self._large = self._large or _LargeFile(self._member(version, root, version.size))
+        large.crc = zlib.crc32(data, large.crc)
+        large.digest.update(data)
+        if piece.start + _PIECE_SIZE < version.size:
+            large.written += len(data)
+            return [data] if piece.start else [self._layout.header(large.member), data]
+        check_digest(root, large.digest)
+        self._large = None
+        return [data, self._layout.descriptor(large.member, large.crc)]
+
+    def _member(self, version: VersionEntry, root: Root, size: int) -> Member:
+        name = unspell(version.key.removeprefix(self._base)) + b"/" * (version.kind is Kind.FOLDER)
+        if not self._trusted:  # on Windows, `..\` and `C:` lead out of the folder
+            name = name.replace(b"\\", b"%5C").replace(b":", b"%3A")
+        mode = _MODES[version.kind] | root.mode & (0o777 if self._trusted else 0o755)
+        return Member(name, size, mode, version.mtime_ns // 10**9)
+
+    def _leave_out(self, version: VersionEntry, why: str) -> None:
+        if self._large is not None:
+            self._layout.abandon(self._large.member, self._large.written)
+        self._large, self._given_up, self.left_out = None, version, self.left_out + 1
+        if len(self._report) < _REPORTED_MAX:
+            self._report.append(f"{version.key.removeprefix(self._base)}: {why}\n")
