@@ -58,9 +58,13 @@ class Site:
 
     def get(self, key: str, target: Path) -> None:
         """Fetch a file, and sync it, as the command does."""
+        self.save(f"/api/v1/files/{key}", target)
+
+    def save(self, path: str, target: Path) -> None:
+        """Do so with any answer."""
         buffer = memoryview(bytearray(_PIECE))
         with target.open("wb") as file:
-            answer = self.ask("GET", f"/api/v1/files/{key}")
+            answer = self.ask("GET", path)
             while count := answer.readinto(buffer):
                 file.write(buffer[:count])
             file.flush()

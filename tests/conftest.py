@@ -124,3 +124,9 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     if reporter.stats.get("skipped") and session.exitstatus == pytest.ExitCode.OK:
         reporter.write_line("A test was skipped: here that is a failure.", red=True)
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+
+@pytest.fixture(autouse=True)
+def _no_router(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Hide this machine's router: only those in a test's own network namespaces may be asked."""
+    monkeypatch.setattr("capsa.net.router.gateway.find_gateway", lambda: None)

@@ -46,13 +46,15 @@ def site(tmp_path: Path) -> Iterator[Site]:
     """A home alone in its network, whose node runs in a process of its own."""
     home = tmp_path / "ann"
     capsa.create_home(home, name="Ann", copies=0)
-    with NodeProcess.started(home, "--listen", "none", "--http", "127.0.0.1:0") as node:
+    with NodeProcess.started(
+        home, "--listen", "none", "--http", "127.0.0.1:0", environment={"HOME": str(tmp_path)}
+    ) as node:
         yield Site(home, str(node.http))
 
 
 def log_in(page: Page, site: Site, place: str = "#/files/") -> Page:
     """Open a place of the page with a link as `capsa web` prints it."""
-    page.goto(site.url + site.call("POST", "/logins").json["path"])
+    page.goto(site.url + site.local_link())
     page.wait_for_url(f"{site.url}/")
     page.goto(f"{site.url}/{place}")
     return page
@@ -78,3 +80,9 @@ def check_accessible(page: Page) -> None:
         page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
         found = Axe().run(page)
         assert found.violations_count == 0, f"{scheme}:\n{found.generate_report()}"
+
+
+def press(page: Page, *names: str) -> None:
+    """Click the buttons of these names in turn, each in the topmost dialog that has one."""
+    for name in names:
+        page.get_by_role("button", name=name, exact=True).last.click()

@@ -192,5 +192,5 @@ def test_a_search_that_finds_nothing_says_only_that(site: Site, open_page: OpenP
 def test_the_words_for_a_file_of_another_device_fit_their_column(site: Site, open_page: OpenPage) -> None:
     assert site.file("PUT", "soup.txt", b"with salt").status == 201
     cell = open_page("#/files/").locator(".space .copies").first
-    fill = "cell => { cell.textContent = 'stored by another device'; return cell.scrollWidth - cell.clientWidth; }"
+    fill = "cell => { cell.textContent = 'from another computer'; return cell.scrollWidth - cell.clientWidth; }"
     assert cell.evaluate(fill) == 0

@@ -59,6 +59,7 @@ def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser,
             until(lambda: new.last_run() > 0 and is_green(page))
             # The ten files that the last run had changed, and the list of files, which is now this computer's.
             assert sent(site) < COPIES * (10 * FILE_SIZE + 1000 * files + OVERHEAD)
+            assert site.local("DELETE", "/settings/unattended").status == 200
 
         for number in range(5):
             new.write(number, noise(CHANGED_SIZE, f"changed {number}"))
@@ -185,15 +186,15 @@ def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     expect(page.get_by_role("progressbar", name="Documents").or_(back)).to_be_visible(timeout=PATIENCE_MS)
     expect(back).to_be_visible(timeout=PATIENCE_MS)
     expect(page.get_by_text(re.compile("Lost .*zoo.mp4"))).to_be_visible()
-    page.get_by_role("button", name="Keep them open").click()
-    unlock(page)
+    page.get_by_role("button", name="Let capsa open them").click()
+    unlock(page, "Allow it")
     page.get_by_role("link", name="Go to your files").click()
     expect(page.get_by_role("link", name="Bring my folders back")).to_be_hidden()
 
 
-def unlock(page: Page) -> None:
+def unlock(page: Page, button: str = "Unlock") -> None:
     page.get_by_label("Passphrase").fill(PASSPHRASE)
-    page.get_by_role("button", name="Unlock").click()
+    page.get_by_role("button", name=button).click()
     expect(page.get_by_role("dialog")).to_be_hidden(timeout=PATIENCE_MS)
 
 

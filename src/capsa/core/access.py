@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from msgspec import Struct
+
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import SEPARATOR
 from capsa.core.text.quantities import show_seconds
@@ -76,6 +78,23 @@ class AccessKey:
         self.need(Right.LOCK)
         if until > now + self.longest_lock + 1:  # the end of a retention is rounded up to a second
             raise DeniedError(f"The key {self.name} may lock files for {show_seconds(self.longest_lock)} at most.")
+
+
+class KeyFacts(Struct, frozen=True):
+    """A key without its secret, as programs see it; without a `folder` it reaches all."""
+
+    name: str
+    id: str
+    folder: str | None
+    can: tuple[str, ...]
+    created: str
+    expires: str | None
+    longest_lock: int | None
+
+    @staticmethod
+    def of(key: AccessKey) -> KeyFacts:
+        can, end = tuple(one.value for one in Right if one in key.rights), rfc3339(key.expires) if key.expires else None
+        return KeyFacts(key.name, key.id, key.folder or None, can, rfc3339(key.created), end, key.longest_lock or None)
 
 
 def is_reserved(key: str) -> bool:

@@ -12,7 +12,7 @@ from urllib.parse import quote, urlsplit
 import pytest
 
 import capsa
-from capsa.api.web.endpoint import read_token
+from capsa.api.web.endpoint import read_local_secret, read_token
 from capsa.faces.cli.demo.processes import NodeProcess
 
 
@@ -53,6 +53,19 @@ class Site:
         sent = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         return self.ask(method, f"/api/v1{path}", sent, {"Authorization": f"Bearer {self.token}", **named})
+
+    def local_link(self) -> str:
+        """Return the path of a link as `capsa web` gets it."""
+        return self.call("POST", "/logins", capsa_local=read_local_secret(self.home)).json["path"]
+
+    def cookie(self, link: str) -> str:
+        """Return what a browser shows after it has followed a link."""
+        return self.ask("GET", link).headers["set-cookie"].partition(";")[0]
+
+    def local(self, method: str, path: str, body: object = None) -> Answer:
+        """Ask as a browser that `capsa web` logged in."""
+        sent = None if body is None else json.dumps(body).encode()
+        return self.ask(method, f"/api/v1{path}", sent, {"Cookie": self.cookie(self.local_link())})
 
     def file(self, method: str, key: str, body: bytes | None = None, query: str = "", **headers: str) -> Answer:
         """Ask for a file by its key."""

@@ -23,14 +23,14 @@ class Home:
         states = {"letters": "paused", "photos": "paused", "music": "elsewhere"}
         return SimpleNamespace(folders=[SimpleNamespace(key=key, state=state) for key, state in states.items()])
 
-    async def restore_backup(self, key, progress):
+    async def restore_backup(self, key, folder, progress):
         self.restored.append(key)
         progress(Restoration(key, "/here", None, files=1))
         self.half_way.set()
         await self.go_on.wait()
         return Restoration(key, "/here", None, files=2, notes=("Restored.",))
 
-    async def resume_backup(self, key):
+    async def resume_backup(self, key, folder):
         if key in self.failures:
             raise self.failures.pop(key)
         self.resumed.set()

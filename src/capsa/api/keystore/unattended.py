@@ -31,6 +31,8 @@ WAYS: Final = (
 )
 _LONG_ENOUGH_S: Final = 7 * 86400
 """An owner who unlocked the keys for longer has chosen to do that again and again."""
+SAVED_FILE: Final = "passphrase.saved"
+"""Where a home has the passphrase if the owner let the page save it: in the home, since no backup stores that."""
 _GIVEN_FILE: Final = "unattended"
 
 
@@ -127,3 +129,5 @@ async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None
         await _FileUnlocker(path).reveal(home)
     if file is not None or passphrase_file(home):
         write_settings(home.root, replace(HomeSettings(), passphrase_file="" if file is None else str(absolute(file))))
+    if passphrase_file(home) != home.root / SAVED_FILE:
+        (home.root / SAVED_FILE).unlink(missing_ok=True)

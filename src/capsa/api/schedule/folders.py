@@ -109,7 +109,7 @@ async def backup(
         if clash := await find_clash(connection, rule.folder, key):
             raise clash
     if is_scheduled and not dry_run:
-        await _schedule(connection, rule, is_new=kept is None)
+        await save_schedule(connection, rule, is_new=kept is None)
     elif kept and (is_moved or not kept.movable) and not dry_run:
         place = {"folder": os.fsdecode(portable(rule.folder)), "key": key} if is_moved else {}
         await _change(connection, key, {**place, "movable": True})
@@ -173,12 +173,17 @@ def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule
     return path, key, next((rule for rule in rules if rule.key == key), None)
 
 
+def new_rule(path: Path, key: str) -> FolderRule:
+    """Return the settings of a folder that is backed up for the first time."""
+    return FolderRule(str(path), key, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
+
+
 def _revised(
     kept: FolderRule | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
 ) -> FolderRule:
     """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
     given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
-    rule = kept or FolderRule(str(path), key, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
+    rule = kept or new_rule(path, key)
     rule = replace(rule, folder=str(path), forget=options.get("keep") or rule.forget, **given)
     if "exclude" in options:  # paths are meant from here, and the node runs elsewhere
         patterns = [options["exclude"]] if isinstance(options["exclude"], str) else options["exclude"]
@@ -199,7 +204,8 @@ def _revised(
     return replace(rule, at=at, every=every, watch=options.get("watch", False), forget=forget, stopped=False)
 
 
-async def _schedule(connection: HomeConnection, rule: FolderRule, *, is_new: bool) -> None:
+async def save_schedule(connection: HomeConnection, rule: FolderRule, *, is_new: bool) -> None:
+    """Have the node back up a folder by these settings; `NoWayError` if it would find the keys locked."""
     await check_unattended(connection)
     record = FolderRecord.of(rule, os.fsdecode(portable(rule.folder)))
     more = {"before": rule.before, "after": rule.after, "movable": True}

@@ -21,7 +21,7 @@ from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.processes import end_process, read_result, start_python
-from capsa.api.schedule.status import KeptRecords, read_records, write_records
+from capsa.api.schedule.status import KeptRecords, is_requested, read_records, take_request, write_records
 from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.core.schedule import (
     LOOK_THROUGH_S,
@@ -100,6 +100,12 @@ class Scheduler:
             for rule in self._rules.values():
                 group.create_task(self._keep_up(rule))
 
+    def heed_requests(self) -> None:
+        """Look at once at the folders that the owner wants backed up now."""
+        for key, changed in self._changed.items():
+            if is_requested(self._root, key):
+                changed.set()
+
     async def _keep_up(self, rule: FolderRule) -> None:
         """Keep one folder whenever it is due."""
         loop, key = asyncio.get_running_loop(), rule.key
@@ -149,7 +155,7 @@ class Scheduler:
     async def _is_wanted(self, rule: FolderRule, history: FolderHistory) -> bool:
         now, pace = asyncio.get_running_loop().time(), self._paces[rule.key]
         changed = self._next_run(rule)
-        if changed is not None and now >= changed:
+        if is_requested(self._root, rule.key) or (changed is not None and now >= changed):
             return True
         if not (history.problem or is_due(rule, history.kept, self._clock.now())):
             return False
@@ -164,7 +170,7 @@ class Scheduler:
         await self._remember(rule.key, begun)
         self.running.add(rule.key)
         try:
-            done = await self._keep(rule, history, pace.quiet_s(began))
+            done = await self._keep(rule, history, 0.0 if take_request(self._root, rule.key) else pace.quiet_s(began))
         finally:
             self.running.discard(rule.key)
         pace, now = self._paces[rule.key], loop.time()

@@ -4,6 +4,7 @@ kept.json       the last runs of the folders that `capsa.toml` names
 settings.json   the record of these folders that this computer stored in the network last
 backups.json    the folders of the owner's other computers, as they were when the keys were open last
 problems.json   what is wrong, and whether `on_problem` was told
+requests/       an empty file for each folder that the owner wants backed up now
 watches/        a file for each running `put --watch`, locked for as long as it runs
 """
 
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar
 
 import msgspec
+from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import astuple
 
@@ -28,7 +30,7 @@ from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.ids import NodeId
 from capsa.core.schedule import FolderHistory, FolderRule, history_of, next_time
 from capsa.core.snapshots.rules import KeepRules
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, from_os_error
 from capsa.stores.ownership import make_folder, open_or_create, write_file
 
 if TYPE_CHECKING:
@@ -37,6 +39,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 WATCHES_FOLDER: Final = "watches"
+_REQUESTS_FOLDER: Final = "requests"
 _COMMANDS_MAX: Final = 256
 RECORDS_FILE: Final = "kept.json"
 TROUBLES_FILE: Final = "problems.json"
@@ -129,6 +132,32 @@ def kept_folders(root: Path, now: float) -> list[KeptFolder]:
         )
         for rule, history in kept_histories(root, now)
     ]
+
+
+def request_run(root: Path, key: str) -> None:
+    """Ask the node to back up a folder now, whatever its schedule says."""
+    try:
+        make_folder(root / _REQUESTS_FOLDER)
+        write_file(_request_of(root, key), b"")
+    except OSError as error:
+        raise from_os_error(error, "The backup cannot be started") from None
+
+
+def is_requested(root: Path, key: str) -> bool:
+    """Whether `request_run` was called, and no run has begun since."""
+    return os.path.lexists(_request_of(root, key))
+
+
+def take_request(root: Path, key: str) -> bool:
+    """Remove the request for a folder; return whether there was one."""
+    with suppress(OSError):
+        _request_of(root, key).unlink()
+        return True
+    return False
+
+
+def _request_of(root: Path, key: str) -> Path:
+    return root / _REQUESTS_FOLDER / blake3(key.encode()).hexdigest()[:16]
 
 
 class WatchNote(Protocol):

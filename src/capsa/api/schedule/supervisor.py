@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -20,6 +20,9 @@ from capsa.core.backups import is_outdated
 from capsa.core.schedule import Pace, Run
 from capsa.errors import CapsaError
 from capsa.runtime import Clock, Lane, Workers, flat_task_group
+
+if TYPE_CHECKING:
+    from capsa.api.schedule.scheduler import Scheduler
 
 LOOK_S: Final = 10.0
 _log = logging.getLogger(__name__)
@@ -33,11 +36,11 @@ class Supervisor:
         self._settings = settings
         self._workers = workers
         self._clock = clock
-        self._running: set[str] = set()
+        self._scheduler: Scheduler | None = None
 
     def is_backing_up(self) -> bool:
         """Whether a folder is being stored just now."""
-        return bool(self._running)
+        return self._scheduler is not None and bool(self._scheduler.running)
 
     async def run(self) -> None:
         """Follow the settings until cancelled. While the file is invalid, the last valid ones hold."""
@@ -49,6 +52,8 @@ class Supervisor:
                 keeping = group.create_task(self._keep(used))
                 while (self._settings.keep, self._settings.forget) == (used.keep, used.forget):
                     await asyncio.sleep(LOOK_S)
+                    if self._scheduler is not None:
+                        self._scheduler.heed_requests()
                     with suppress(CapsaError):
                         self._settings = await self._workers.run(Lane.DISK, read_settings, self._home.root)
                 keeping.cancel()
@@ -59,7 +64,7 @@ class Supervisor:
             from capsa.api.schedule.scheduler import Scheduler
 
             scheduler = Scheduler(self._home.root, settings.scheduled, self._workers, forget=settings.forget)
-            self._running = scheduler.running
+            self._scheduler = scheduler
             await scheduler.run()
 
     async def _store_settings(self) -> None:

@@ -9,6 +9,7 @@ http.local     a secret by which `capsa web` shows that it runs on this computer
 from __future__ import annotations
 
 import json
+import os
 import socket
 import ssl
 from base64 import urlsafe_b64encode
@@ -107,6 +108,11 @@ def read_local_secret(root: Path) -> str:
     with suppress(CapsaError):  # the page still opens
         return _read_secret(root / _LOCAL_FILE)
     return ""
+
+
+def was_opened_here(root: Path) -> bool:
+    """Whether `capsa web` has ever opened the home's page."""
+    return os.path.lexists(root / _LOCAL_FILE)
 
 
 def _read_secret(path: Path) -> str:

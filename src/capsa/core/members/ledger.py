@@ -16,9 +16,11 @@ from capsa.core.members.statements import (
     Admission,
     Certificate,
     Confirmation,
+    CopyChoice,
     Founding,
     Grant,
     Naming,
+    Renaming,
     Replacement,
     Revocation,
     SignedBody,
@@ -51,6 +53,10 @@ class Ledger(Struct, frozen=True):
     """By signer and subject: the newest one that counts. Those that bear on any owner are the leader's here."""
     succession: Succession
     replacements: list[SignedBody[Replacement]]
+    copy_choices: Mapping[bytes, list[SignedBody[CopyChoice]]]
+    """By signer."""
+    renamings: Mapping[tuple[bytes, bytes], list[SignedBody[Renaming]]]
+    """By signer and device."""
 
     @classmethod
     def read(cls, network: NetworkId, statements: Iterable[Signed]) -> Ledger:
@@ -66,6 +72,8 @@ class Ledger(Struct, frozen=True):
         takeovers: list[SignedBody[Takeover]] = []
         confirmations: list[SignedBody[Confirmation]] = []
         replacements: list[SignedBody[Replacement]] = []
+        choices: defaultdict[bytes, list[SignedBody[CopyChoice]]] = defaultdict(list)
+        renamings: defaultdict[tuple[bytes, bytes], list[SignedBody[Renaming]]] = defaultdict(list)
         for name in sorted(signed):
             signer = signed[name].signer
             match read_statement(signed[name]):
@@ -89,6 +97,10 @@ class Ledger(Struct, frozen=True):
                     confirmations.append(SignedBody(name, signer, body))
                 case Replacement() as body:
                     replacements.append(SignedBody(name, signer, body))
+                case CopyChoice() as body:
+                    choices[signer].append(SignedBody(name, signer, body))
+                case Renaming() as body:
+                    renamings[signer, body.device].append(SignedBody(name, signer, body))
                 case _:
                     pass  # it does not affect who is a member
         if founding is None:
@@ -96,7 +108,18 @@ class Ledger(Struct, frozen=True):
         succession = follow(OwnerId(founding.signer), namings, takeovers, confirmations, certificates)
         bearing = _newest(revocations, succession)
         return cls(
-            network, signed, founding, invites, joins, admissions, certificates, bearing, succession, replacements
+            network,
+            signed,
+            founding,
+            invites,
+            joins,
+            admissions,
+            certificates,
+            bearing,
+            succession,
+            replacements,
+            choices,
+            renamings,
         )
 
     @property

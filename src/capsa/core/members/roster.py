@@ -22,6 +22,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.ids import NetworkId, NodeId, OwnerId
+from capsa.core.members.choices import CopyRule, in_order
 from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, ways_of
 from capsa.core.members.ledger import Ledger
 from capsa.core.members.replacements import find_successors, last_successor
@@ -188,9 +189,20 @@ class Roster:
         return frozenset(wanted & self._successors.keys()) - self.predecessors(node)
 
     def device_name(self, node: NodeId) -> str:
-        """Return the name with which a member certified a device, a revoked one too, or else that member's."""
+        """Return the name that a member gave a device last, a revoked one too, or else that member's."""
         certificates = (each for each in self.ledger.certificates.get(node, ()) if each.signer in self._full)
-        return next((each.body.name or self.name_of(OwnerId(each.signer)) for each in certificates), "")
+        if (first := next(certificates, None)) is None:
+            return ""
+        return self.new_name(first.signer, node) or first.body.name or self.name_of(OwnerId(first.signer))
+
+    def new_name(self, owner: bytes, node: NodeId) -> str:
+        """Return the name to which an owner renamed a device; nothing if it never did."""
+        renamings = in_order(self.ledger.renamings.get((owner, node), ()))
+        return renamings[-1].body.name if renamings else ""
+
+    def copy_rule(self, owner: bytes) -> CopyRule:
+        """Return how many copies an owner's files are to have."""
+        return CopyRule.of(self.founding.copies, self.ledger.copy_choices.get(owner, ()))
 
     def was_admitted(self, node: NodeId) -> bool:
         """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""

@@ -32,6 +32,8 @@ KIND_NAMING: Final = "naming"
 KIND_TAKEOVER: Final = "takeover"
 KIND_CONFIRMATION: Final = "confirmation"
 KIND_REPLACEMENT: Final = "replacement"
+KIND_COPIES: Final = "copies"
+KIND_RENAMING: Final = "renaming"
 KIND_RECORD: Final = "record"
 
 CHAIN_NAME: Final = "(list of files)"
@@ -159,6 +161,21 @@ class Replacement(msgspec.Struct, frozen=True, array_like=True):
     created: Seconds
 
 
+class CopyChoice(msgspec.Struct, frozen=True, array_like=True):
+    """An owner's usual number of copies, without the home's (`capsa.core.members.choices`)."""
+
+    copies: Annotated[int, Meta(ge=1, le=COPIES_MAX)]
+    created: Seconds
+
+
+class Renaming(msgspec.Struct, frozen=True, array_like=True):
+    """An owner's new name for one of its devices; of several, the newest counts."""
+
+    device: Hash32
+    name: Name
+    created: Seconds
+
+
 class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
     """A node's description of itself, signed by it. Sizes in bytes; the highest incarnation counts."""
 
@@ -179,7 +196,18 @@ class AwayRecord(NodeRecord, frozen=True, array_like=True):
 
 
 Body: TypeAlias = (
-    Founding | Grant | Admission | Revocation | Certificate | Features | Naming | Takeover | Confirmation | Replacement
+    Founding
+    | Grant
+    | Admission
+    | Revocation
+    | Certificate
+    | Features
+    | Naming
+    | Takeover
+    | Confirmation
+    | Replacement
+    | CopyChoice
+    | Renaming
 )
 B = TypeVar("B", bound=Body)
 
@@ -203,6 +231,8 @@ _BODIES: dict[str, type[Body]] = {
     KIND_TAKEOVER: Takeover,
     KIND_CONFIRMATION: Confirmation,
     KIND_REPLACEMENT: Replacement,
+    KIND_COPIES: CopyChoice,
+    KIND_RENAMING: Renaming,
 }
 
 
@@ -232,7 +262,7 @@ def read_statement(signed: Signed) -> Body | None:
     body = decode(kind, signed.body, size_max=STATEMENT_SIZE_MAX, grows=kind is Features)
     if isinstance(body, Founding) and body.version != VERSION:
         raise FormatError(f"The network's founding statement has the unknown version {body.version}.", "Update capsa.")
-    if isinstance(body, Founding | Grant | Certificate):
+    if isinstance(body, Founding | Grant | Certificate | Renaming):
         _check_text(body.name)
     return body
 
@@ -384,6 +414,20 @@ def confirm(device: SigningKey, network: NetworkId, *, takeover: bytes, created:
 def replace_device(owner: SigningKey, network: NetworkId, old: bytes, new: bytes, *, created: int) -> Signed:
     """Sign that one device of the owner takes the place of another."""
     return sign(owner, KIND_REPLACEMENT, network, encode(Replacement(old, new, created)))
+
+
+def choose_copies(owner: SigningKey, network: NetworkId, copies: int, *, created: int) -> Signed:
+    """Sign an owner's usual number of copies; `UsageError` if it is out of range."""
+    if not 1 <= copies <= COPIES_MAX:
+        raise UsageError(f"Files cannot be kept on {copies} other computers.", f"Give 1 to {COPIES_MAX}.")
+    return sign(owner, KIND_COPIES, network, encode(CopyChoice(copies, created)))
+
+
+def rename_device(owner: SigningKey, network: NetworkId, device: bytes, name: str, *, created: int) -> Signed:
+    """Sign a new name for a device of the owner; `UsageError` if it cannot be used."""
+    if not check_name(name):
+        raise UsageError("The name is empty.", "Give one by which the others know this computer.")
+    return sign(owner, KIND_RENAMING, network, encode(Renaming(device, name, created)))
 
 
 def record(device: SigningKey, network: NetworkId, values: NodeRecord) -> Signed:

@@ -29,8 +29,10 @@ from capsa.faces.http.operations import Call, Operation, as_json, make_routes
 from capsa.faces.http.problems import of_capsa, of_defect, of_route
 from capsa.faces.http.routes import (
     albums,
+    backups,
     catalog,
     files,
+    folders,
     health,
     home,
     keystore,
@@ -40,6 +42,7 @@ from capsa.faces.http.routes import (
     recovery,
     router,
     search,
+    settings,
     shared,
     snapshots,
     thumbnails,
@@ -59,6 +62,7 @@ _SUBJECTS: Final = (
     search,
     uploads,
     catalog,
+    folders,
     shared,
     albums,
     thumbnails,
@@ -66,8 +70,10 @@ _SUBJECTS: Final = (
     health,
     members,
     router,
+    backups,
     recovery,
     keystore,
+    settings,
     login_links,
     monitoring,
     home,
@@ -89,6 +95,7 @@ def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[
     access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
     access.app.state.uploads, access.app.state.root = running, root
     access.app.state.shared = SharedFiles(SystemEntropy())
+    access.app.state.downloads = folders.Downloads(SystemEntropy())
     return access
 
 

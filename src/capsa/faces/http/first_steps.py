@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from starlette.responses import Response
 
 from capsa.api import AsyncClient
+from capsa.api.desktop.preferences import Size, free_space, set_up, suggest_capacity
 from capsa.api.home.create import create_home, join, read_invite
 from capsa.api.home.recovery_phrase import entropy_of, find_phrase, unknown_places
 from capsa.api.keystore.kit import note_tried
@@ -24,7 +25,7 @@ from capsa.api.recovery import recover
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
 from capsa.core.members.statements import check_name
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
 from capsa.faces.http.logins import Logins
@@ -39,12 +40,17 @@ _COPIES_USUAL: Final = 3
 
 
 class Beginning(Struct, frozen=True):
-    """Where the home will be, how this computer calls its user and itself, and whether the home is `made` already."""
+    """Where the home will be, how this computer calls its user and itself, and whether the home is `made` already.
+
+    So many bytes are `free` there, of which a `capacity` is suggested for others.
+    """
 
     folder: str
     name: str
     computer: str = ""
     made: bool = False
+    free: int = 0
+    capacity: int = 0
 
 
 class Invited(Confidential, frozen=True):
@@ -81,25 +87,28 @@ class ReadWords(Confidential, frozen=True):
     hint: str = ""
 
 
-class OldOwner(Confidential, frozen=True):
-    """The recovery `words`, a `card` or an invite, and a `name` and a `passphrase` for this computer."""
+class Answers(Confidential, frozen=True, kw_only=True):
+    """A `passphrase` for this computer, the bytes that it keeps for others, and whether its router may be asked."""
+
+    passphrase: str = ""
+    capacity: Size | None = None
+    map_port: bool = False
+
+
+class OldOwner(Answers, frozen=True):
+    """The recovery `words`, a `card` or an invite, and a `name` for this computer."""
 
     words: str
     card: str
     name: str = ""
-    passphrase: str = ""
 
 
-class NewHome(Struct, frozen=True):
+class NewHome(Answers, frozen=True):
     """A home to make: in the network of an `invite`, or else in a new one for so many `homes`."""
 
     name: str
     homes: int = 2
     invite: str = ""
-    passphrase: str = ""
-
-    def __repr__(self) -> str:
-        return f"NewHome(name={self.name!r}, homes={self.homes})"
 
 
 class Made(Struct, frozen=True):
@@ -123,7 +132,8 @@ class FirstSteps:
     async def begin(self, call: Call) -> Response:
         """Say what is known before anything is asked; a page that was reloaded while a home is made waits for it."""
         async with self._making:
-            known = Beginning(str(self._root), _name_of_user(), socket.gethostname().partition(".")[0])
+            computer, free = socket.gethostname().partition(".")[0], free_space(self._root)
+            known = Beginning(str(self._root), _name_of_user(), computer, free=free, capacity=suggest_capacity(free))
         return self._logged_in(call, as_json(replace(known, made=True))) if self.made.is_set() else as_json(known)
 
     async def look(self, call: Call, body: Invited) -> InviteFacts:
@@ -159,7 +169,7 @@ class FirstSteps:
             copies = min(body.homes - 1, _COPIES_USUAL)
             return create_home(self._root, name=name, passphrase=passphrase, copies=copies).admitted
 
-        return await self._make(call, make, body.passphrase)
+        return await self._make(call, make, body)
 
     async def recover(self, call: Call, body: OldOwner) -> Response:
         """Make a further home of an owner."""
@@ -169,15 +179,17 @@ class FirstSteps:
             note_tried(self._root, SystemClock())
             return True
 
-        return await self._make(call, make, body.passphrase)
+        return await self._make(call, make, body)
 
-    async def _make(self, call: Call, make: Callable[[], bool], passphrase: str) -> Response:
+    async def _make(self, call: Call, make: Callable[[], bool], answers: Answers) -> Response:
         """Make the home, all of it or nothing; `make` returns whether it is admitted."""
         async with self._making:
             if self.made.is_set():
                 raise NotFoundError("The home was made in another tab.", "Reload this page.")
             admitted = await asyncio.to_thread(make)
-            self.passphrase = passphrase
+            with suppress(CapsaError):  # the home is made, and Settings shows what holds
+                await asyncio.to_thread(set_up, self._root, answers.capacity, map_port=answers.map_port)
+            self.passphrase = answers.passphrase
             self.made.set()
             await self.left.wait()  # what the browser asks next is for the node
         return self._logged_in(call, as_json(Made(admitted), 201))

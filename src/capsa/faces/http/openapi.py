@@ -16,7 +16,7 @@ from capsa.faces.http.problems import Problem
 _PLACE: Final = re.compile(r"\{(\w+)(?::\w+)?\}")
 _PREFIX: Final = "#/components/schemas/"
 _PLACES: Final = {
-    "id": "The id of an upload, a shared file or a snapshot.",
+    "id": "The id of an upload, an archive, a shared file or a snapshot.",
     "name": "The name of an album, or of a key for programs.",
     "key": "The key of a file; its slashes may be written as they are, or as `%2F`.",
 }

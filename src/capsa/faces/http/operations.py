@@ -7,6 +7,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from itertools import groupby
+from pathlib import Path
 from typing import Any, Final, TypeAlias, TypeVar, get_type_hints
 from urllib.parse import unquote_to_bytes
 
@@ -18,6 +19,7 @@ from starlette.routing import Route
 from starlette.types import Message, Receive
 
 from capsa.api import AsyncClient
+from capsa.api.home.connection import HomeConnection
 from capsa.api.view.files import FileView
 from capsa.core.access import DeniedError
 from capsa.core.ids import format_id
@@ -61,6 +63,15 @@ class Call:
     def key(self) -> str:
         """Return the key in the path."""
         return str(self.request.path_params["key"])
+
+    @property
+    def root(self) -> Path:
+        """Return the folder of the home."""
+        return Path(self.request.app.state.root)
+
+    async def connection(self, *, keys: bool = True) -> HomeConnection:
+        """Return what the functions of `capsa.api` take; `LockedError` if the `keys` are needed, and locked."""
+        return await self.client._unlocked() if keys else self.client._open
 
     @property
     def is_local(self) -> bool:
@@ -123,6 +134,11 @@ class Routes(list[Operation]):
             return handler
 
         return register
+
+
+def is_from_page(request: Request) -> bool:
+    """Whether a person reads the answer in a browser, where advice on commands does not help."""
+    return LOCAL in request.scope
 
 
 def make_routes(operations: Iterable[Operation], client: AsyncClient) -> list[Route]:

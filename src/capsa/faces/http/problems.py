@@ -11,8 +11,9 @@ from starlette.responses import Response
 
 from capsa import errors
 from capsa.core.access import DeniedError
+from capsa.core.text.advice import plain_advice, plain_message
 from capsa.errors import CapsaError
-from capsa.faces.http.operations import TooLongError, as_json
+from capsa.faces.http.operations import TooLongError, as_json, is_from_page
 from capsa.faces.http.strictness import PackedError
 
 _log = logging.getLogger(__name__)
@@ -54,14 +55,14 @@ def problem(status: int, title: str, hint: str = "", kind: str = "failed") -> Re
 
 
 async def of_capsa(request: Request, error: Exception) -> Response:
-    """Answer with what the command line would say."""
+    """Answer with what the command line would say; to the page, without its options."""
     assert isinstance(error, CapsaError)
-    return refuse(error)
+    return refuse(error, plain=is_from_page(request))
 
 
-def refuse(error: CapsaError) -> Response:
+def refuse(error: CapsaError, *, plain: bool = False) -> Response:
     """Return the answer to a request that failed of this."""
-    found = problem_of(error)
+    found = problem_of(error, plain=plain)
     response = as_json(found, found.status, "application/problem+json")
     if found.status == 503:
         response.headers["retry-after"] = str(_RETRY_SECONDS)
@@ -70,10 +71,11 @@ def refuse(error: CapsaError) -> Response:
     return response
 
 
-def problem_of(error: CapsaError) -> Problem:
-    """Return what HTTP tells of an error."""
+def problem_of(error: CapsaError, *, plain: bool = False) -> Problem:
+    """Return what HTTP tells of an error; in `plain` words for the page."""
     status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 500)
-    return Problem(error.message, status, error.hint, error.kind, error.retryable)
+    title, hint = (plain_message(error.message), plain_advice(error.hint)) if plain else (error.message, error.hint)
+    return Problem(title, status, hint, error.kind, error.retryable)
 
 
 async def of_route(request: Request, error: Exception) -> Response:

@@ -4,20 +4,28 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Literal
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+from typing import Final, Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api import AsyncClient
 from capsa.api.results import Restoration
-from capsa.errors import CapsaError, NotFoundError
+from capsa.core.files.filenames import plain
+from capsa.core.files.names import last_part
+from capsa.core.text.advice import plain_message
+from capsa.core.text.quantities import count_of
+from capsa.errors import BusyError, CapsaError, NotFoundError
 
 _log = logging.getLogger(__name__)
+_JOBS_MAX: Final = 1000
 
 
 class RestoreJob(Struct, frozen=True):
-    """A folder that is restored, and whose backup is then resumed. `problem` says why it `failed`, and what to do."""
+    """What is restored; a paused backup is then resumed. `problem` says why it `failed`, and what to do."""
 
     key: str
     state: Literal["waiting", "running", "done", "failed"] = "waiting"
@@ -25,42 +33,83 @@ class RestoreJob(Struct, frozen=True):
     notes: tuple[str, ...] = ()
     problem: str = ""
 
+    @property
+    def is_active(self) -> bool:
+        return self.state in ("waiting", "running")
+
 
 class Restorations:
     """The last job of each folder, since this server started."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
-        self._waiting: asyncio.Queue[str] = asyncio.Queue()
+        self._waiting: asyncio.Queue[tuple[str, Callable[[], Awaitable[None]]]] = asyncio.Queue()
         self.jobs: dict[str, RestoreJob] = {}
+        self.places: dict[str, Path] = {}
+        """Where paused folders go, if the owner chose that."""
 
-    async def begin(self, key: str) -> RestoreJob:
+    async def begin(self, key: str, into: Path | None = None) -> RestoreJob:
         """Have a paused folder brought back, unless that is under way; `NotFoundError` if none has this key."""
         if not any((folder.key, folder.state) == (key, "paused") for folder in (await self._client.backups()).folders):
             raise NotFoundError(f"No paused backup is called {key!r}.", "List the backups first.")
-        if key not in self.jobs or self.jobs[key].state in ("done", "failed"):
-            self.jobs[key] = RestoreJob(key)
-            self._waiting.put_nowait(key)
+        if key in self.jobs and self.jobs[key].is_active:
+            return self.jobs[key]
+        if into is not None:
+            self.places[key] = into / plain(last_part(key))
+        return self._add(key, partial(self._bring_back, key))
+
+    def restore(self, key: str, at: str | None, into: Path | None) -> RestoreJob:
+        """Have a file or folder restored into a folder, or to where it came from; `BusyError` while it is."""
+        if key in self.jobs and self.jobs[key].is_active:
+            raise BusyError(f"{key} is being restored already.", "Wait until that is done.")
+        return self._add(key, partial(self._restore, key, at, into))
+
+    def _add(self, key: str, work: Callable[[], Awaitable[None]]) -> RestoreJob:
+        if len(self.jobs) >= _JOBS_MAX:
+            self.jobs = {name: job for name, job in self.jobs.items() if job.is_active}
+        if len(self.jobs) >= _JOBS_MAX:
+            raise BusyError(f"{_JOBS_MAX:,} files and folders wait to be restored.", "Wait until they are done.")
+        self.jobs[key] = RestoreJob(key)
+        self._waiting.put_nowait((key, work))
         return self.jobs[key]
 
     async def run(self) -> None:
         """Do the jobs until cancelled."""
         while True:
-            key = await self._waiting.get()
+            key, work = await self._waiting.get()
             try:
-                await self._bring_back(key)
+                self._note(key, state="running")
+                await work()
             except CapsaError as error:
-                self._note(key, state="failed", problem=f"{error.message} {error.hint}".strip())
+                self._note(key, state="failed", problem=plain_message(f"{error.message} {error.hint}"))
             except Exception:  # noqa: BLE001 - the page and the other folders go on
                 _log.exception("a folder was not brought back")
                 self._note(key, state="failed", problem="Something went wrong in the node. Its log says what.")
 
     async def _bring_back(self, key: str) -> None:
-        self._note(key, state="running")
-        restored = await self._client.restore_backup(key, progress=lambda now: self._note(key, progress=now))
-        self._note(key, progress=restored, notes=restored.notes)
-        resumed = await self._client.resume_backup(key)
-        self._note(key, state="done", notes=(*restored.notes, *resumed.notes))
+        place = self.places.get(key)
+        restored = await self._client.restore_backup(key, place, progress=lambda now: self._note(key, progress=now))
+        self._note(key, progress=restored, notes=tuple(map(plain_message, restored.notes)))
+        resumed = await self._client.resume_backup(key, place)
+        self._note(key, state="done", notes=tuple(map(plain_message, (*restored.notes, *resumed.notes))))
+
+    async def _restore(self, key: str, at: str | None, into: Path | None) -> None:
+        def count(size: int) -> None:
+            before = self.jobs[key].progress or Restoration(key, "", None)
+            self._note(key, progress=replace(before, size=before.size + size))
+
+        home = into is None
+        done = await self._client.restore_folder(key, into, in_place=home, at=at, overwrite=home, progress=count)
+        made = done.snapshot.created if done.snapshot else None
+        notes = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
+        notes += ["The newest backup is not whole, so the one before was used."] if done.newer else []
+        self._note(
+            key,
+            state="failed" if done.failed else "done",
+            progress=Restoration(key, done.path, made, done.restored, done.size, done.files, done.size, done.failed),
+            notes=tuple(notes),
+            problem=f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else "",
+        )
 
     def _note(self, key: str, **changes: object) -> None:
         self.jobs[key] = replace(self.jobs[key], **changes)

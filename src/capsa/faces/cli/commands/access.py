@@ -6,10 +6,12 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
 from urllib.parse import quote
 
+from msgspec.structs import asdict
+
 from capsa.api.home.folder import Home
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.access_keys import AccessKeys, new_access_key
-from capsa.core.access import AccessKey, Right, parse_rights
+from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.core.text.quantities import show_seconds
 from capsa.core.text.times import rfc3339
@@ -122,12 +124,4 @@ def _allowed(key: AccessKey, now: float) -> str:
 
 
 def _as_json(key: AccessKey) -> Json:
-    return {
-        "name": key.name,
-        "id": key.id,
-        "folder": key.folder or None,
-        "can": [right.value for right in Right if right in key.rights],
-        "created": rfc3339(key.created),
-        "expires": rfc3339(key.expires) if key.expires else None,
-        "longest_lock": key.longest_lock or None,
-    }
+    return asdict(KeyFacts.of(key))

@@ -23,12 +23,7 @@ export async function request(path, options = {}) {
   }
 }
 
-const open = (passphrase, more = {}) =>
-  send("/unlock", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ passphrase, ...more }) });
-
-// Ask for the passphrase, and have the node keep the keys open for as long as it can; throws if the person gives up.
-export const unlockForLong = () =>
-  unlock((passphrase) => open(passphrase, { for: "30d" }), null, "Keep your keys open", "30 days, or until capsa restarts");
+const open = (passphrase) => send("/unlock", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ passphrase }) });
 
 async function send(path, options) {
   let response;
@@ -43,7 +38,8 @@ async function send(path, options) {
 
 export async function call(method, path, body, options = {}) {
   const json = body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
-  return (await request(path, { method, ...json, ...options })).json();
+  const response = await request(path, { method, ...json, ...options });
+  return response.status === 204 ? null : response.json();
 }
 
 // What an answer with this status and text says; status 0 stands for no answer.

@@ -1,9 +1,10 @@
 // All that is known of a file: where its copies are, its versions, and what can be done with it.
 
 import { call, fileUrl, keyPath } from "./api.js";
-import { askText, button, h, notify, notifyProblem, openDialog } from "./dom.js";
+import { button, h, notify, notifyProblem, openDialog } from "./dom.js";
 import { copiesOf, kindOf } from "./filewords.js";
 import { icon } from "./icons.js";
+import { move, rename } from "./moves.js";
 import { openShare } from "./sharing.js";
 import { ago, dayAndTime, size } from "./words.js";
 
@@ -19,26 +20,13 @@ export function openDetails(entry, remove) {
       notifyProblem(problem);
     }
   };
-  const rename = async () => {
-    const name = await askText("Rename", "New name", "Rename", entry.name);
-    if (!name || name === entry.name) return;
-    const to = key.slice(0, key.length - entry.name.length) + name;
-    dialog.close();
-    const end = notify(`Renaming ${entry.name} …`, { seconds: 3600 });
-    try {
-      const { files: [moved] } = await call("POST", "/move", { source: key, to, only_new: true });
-      const file = await call("GET", `/info/${keyPath(moved.key)}`); // a new extension may give it another type
-      dispatchEvent(new CustomEvent("renamed", { detail: { from: key, file } }));
-    } finally {
-      end();
-    }
-  };
   const dialog = openDialog(entry.name, facts,
     h("h3", {}, "Where it is"), holders, h("h3", {}, "Versions"), versions,
     h("footer", {},
       button("Remove", () => { dialog.close(); remove(); }, { look: "danger", picture: "trash" }),
-      button("Rename", act(rename)),
-      button("Share", act(() => openShare(entry)), { picture: "share" }),
+      button("Rename", act(() => { dialog.close(); return rename(entry); })),
+      button("Move", act(() => { dialog.close(); return move([entry]); })),
+      button("Share", act(() => openShare([entry])), { picture: "share" }),
       h("a", { class: "button primary", href: `${fileUrl(key)}?download=true`, download: entry.name }, icon("download"), "Download")));
   dialog.classList.add("details");
 

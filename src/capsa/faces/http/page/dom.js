@@ -2,6 +2,10 @@
 
 import { icon } from "./icons.js";
 
+const SLOW_MS = 300;
+
+let dialogs = 0;
+
 export function h(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -41,12 +45,43 @@ export function notify(text, { label, action, kind = "", seconds = action ? 20 :
   return end;
 }
 
-export const notifyProblem = (problem) => notify([problem.message, problem.hint].filter(Boolean).join(" "), { kind: "bad", seconds: 15 });
+export const sentences = (problem) => [problem.message, problem.hint].filter(Boolean).join(" ");
+export const notifyProblem = (problem) => notify(sentences(problem), { kind: "bad", seconds: 15 });
+
+// Say something until a promise is kept or broken, unless that is at once; return the promise.
+export function meanwhile(text, work) {
+  let end = () => {};
+  const slow = setTimeout(() => { end = notify(text, { seconds: 86400 }); }, SLOW_MS);
+  return work.finally(() => { clearTimeout(slow); end(); });
+}
+
+// Keep in `place` what `make()` gives, now and then and after each change; the focus stays. Returns what ends it.
+export async function keepShowing(place, everyMs, make) {
+  let shown = "";
+  let asked = 0;
+  let busy = 0;
+  const nameOf = (element) => element.getAttribute("aria-label") ?? element.textContent;
+  async function look() {
+    const turn = ++asked;
+    busy += 1;
+    const fresh = await make().finally(() => { busy -= 1; });
+    if (turn !== asked || fresh.outerHTML === shown) return;
+    const focused = place.contains(document.activeElement) && nameOf(document.activeElement);
+    shown = fresh.outerHTML;
+    place.replaceChildren(fresh);
+    [...place.querySelectorAll("a, button")].find((one) => nameOf(one) === focused)?.focus();
+  }
+  await look();
+  const again = () => look().catch(() => {}); // the sentence on top says if the node is away
+  const timer = setInterval(() => document.hidden || busy || again(), everyMs);
+  addEventListener("capsa:changed", again);
+  return () => { clearInterval(timer); removeEventListener("capsa:changed", again); };
+}
 
 // Open a dialog with a title and whatever else; it is gone when it is closed. Escape and its cross close it.
 export function openDialog(title, ...content) {
-  const heading = h("h2", { id: "dialog-title" }, title);
-  const dialog = h("dialog", { "aria-labelledby": "dialog-title" },
+  const heading = h("h2", { id: `dialog-${++dialogs}` }, title);
+  const dialog = h("dialog", { "aria-labelledby": heading.id },
     h("header", { role: "none" }, heading, iconButton("close", "Close", () => dialog.close())), content);
   dialog.addEventListener("close", () => dialog.remove());
   dialog.addEventListener("click", (event) => event.target === dialog && dialog.close());
@@ -65,16 +100,41 @@ export function ask(title, text, label, { danger = false } = {}) {
   });
 }
 
-// Ask for a short text; the promise gives it, or "" if the dialog is closed.
-export function askText(title, label, go, text = "") {
+export const field = (name, label, attributes) =>
+  h("div", { class: "field" }, h("label", { for: `field-${name}` }, label), h("input", { id: `field-${name}`, name, autocomplete: "off", ...attributes }));
+
+// A checkbox or a radio button, with a `note` below its label.
+export const choice = (type, name, label, note, attributes) =>
+  h("label", { class: "choice" }, h("input", { type, name, ...attributes }), h("span", {}, label, note && h("span", { class: "note" }, note)));
+
+// Ask for some fields, and `send` their values by name; the dialog stays while that throws. The promise gives what it
+// returned, or else true; null if the dialog is closed.
+export function askForm(title, label, send, ...content) {
   return new Promise((resolve) => {
-    const field = h("input", { id: "asked", value: text, required: true, autocomplete: "off", autofocus: true });
-    const submit = (event) => { event.preventDefault(); resolve(field.value.trim()); dialog.close(); };
-    const dialog = openDialog(title, h("form", { onsubmit: submit }, h("label", { for: "asked" }, label), field,
-      h("footer", {}, button("Cancel", () => dialog.close()), h("button", { class: "primary" }, go))));
-    dialog.addEventListener("close", () => resolve(""));
+    const wrong = h("p", { class: "wrong", role: "alert" });
+    const go = h("button", { class: "primary" }, label);
+    async function submit(event) {
+      event.preventDefault();
+      go.disabled = true;
+      wrong.textContent = "";
+      try {
+        resolve((await send(Object.fromEntries(new FormData(event.target)))) ?? true);
+        dialog.close();
+        dialog.remove(); // at once: the next one may have fields of the same names
+      } catch (problem) {
+        wrong.textContent = sentences(problem);
+        go.disabled = false;
+      }
+    }
+    const dialog = openDialog(title, h("form", { onsubmit: submit }, content, wrong, h("footer", {}, button("Cancel", () => dialog.close()), go)));
+    dialog.addEventListener("close", () => resolve(null));
+    dialog.querySelector("input[autofocus]")?.select();
   });
 }
+
+// Ask for a short text; the promise gives it, or "" if the dialog is closed.
+export const askText = async (title, label, go, value = "") =>
+  (await askForm(title, go, ({ text }) => text.trim(), field("text", label, { value, required: true, autofocus: true }))) ?? "";
 
 // What stands where there is nothing yet.
 export const empty = (picture, title, text, ...actions) =>

@@ -1,6 +1,8 @@
 // What a folder holds, in the order that was asked for. A hundred thousand entries are added and sorted a batch at a
 // time, so that the page stays at hand meanwhile.
 
+import { count } from "./words.js";
+
 const BATCH = 1000;
 const collator = new Intl.Collator(undefined, { numeric: true, sensitivity: "base" });
 const byName = (one, other) => collator.compare(one.name, other.name) || (one.key < other.key ? -1 : Number(one.key > other.key));
@@ -13,15 +15,16 @@ const ORDERS = {
 
 // An entry of a listing: a file, or a folder, whose key ends with a slash.
 export function entryOf(file) {
-  const { key, kind, size, media_type: type, mtime, copies, offloaded } = file;
+  const { key, kind, size, media_type: type, mtime, copies, offloaded, version } = file;
   const folder = kind === "folder";
-  return { key: folder ? `${key}/` : key, name: key.slice(key.lastIndexOf("/") + 1), folder, empty: folder, size, type, time: new Date(mtime).getTime(), copies, offloaded };
+  return { key: folder ? `${key}/` : key, name: key.slice(key.lastIndexOf("/") + 1), folder, empty: folder, size, type, time: new Date(mtime).getTime(), copies, offloaded, version };
 }
 
-export function folderOf(key) {
-  const bare = key.slice(0, -1);
-  return { key, name: bare.slice(bare.lastIndexOf("/") + 1), folder: true, size: 0, time: 0 };
-}
+export const folderOf = (key) => ({ key, name: bare(key).slice(parentOf(key).length), folder: true, size: 0, time: 0 });
+
+export const bare = (key) => (key.endsWith("/") ? key.slice(0, -1) : key);
+export const parentOf = (key) => key.slice(0, bare(key).lastIndexOf("/") + 1);
+export const nameOf = (entries) => (entries.length === 1 ? entries[0].name : count(entries.length, entries.some(({ folder }) => folder) ? "item" : "file"));
 
 export class Entries {
   constructor(order = "name", down = false) {

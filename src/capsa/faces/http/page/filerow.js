@@ -1,9 +1,10 @@
 // A row of the list of files. It is made once, and filled again and again while the list scrolls.
 
 import { h, iconButton } from "./dom.js";
+import { bare, parentOf } from "./entries.js";
 import { copiesOf, iconOf } from "./filewords.js";
 import { icon, pathOf } from "./icons.js";
-import { hasThumb, thumb } from "./thumbs.js";
+import { showThumb } from "./thumbs.js";
 import { ago, dayAndTime, size } from "./words.js";
 
 export const hashOf = (key) => `#/files/${encodeURIComponent(key)}`;
@@ -23,11 +24,10 @@ function draw(svg, name) {
 }
 
 // Return the cells of a row, and `fill(entry, options)`, which makes them say what they should. `act(name)` hears of its
-// button.
+// buttons.
 export function makeFileRow(act) {
   const picture = icon("file");
   const photo = h("img", { alt: "", hidden: true, decoding: "async" });
-  let shown = null;
   const link = h("a", { tabindex: -1 });
   const where = h("span", { class: "where" });
   const about = h("span", { class: "about" });
@@ -35,39 +35,37 @@ export function makeFileRow(act) {
   const copies = h("div", { role: "gridcell" });
   const time = h("div", { role: "gridcell", class: "time" });
   const bytes = h("div", { role: "gridcell", class: "size" });
-  let folder = false;
-  const more = iconButton("info", "", () => act(folder ? "remove" : "details"), { tabindex: -1 });
+  const more = iconButton("info", "", () => act("details"), { tabindex: -1 });
+  const pick = iconButton("check", "", ({ shiftKey }) => act(shiftKey ? "reach" : "pick"), { tabindex: -1, class: "bare pick" });
 
-  function fill(entry, { found, picked, tiles }) {
+  function fill(entry, { found, picked, tiles, shelf }) {
     name.parentElement.setAttribute("aria-selected", picked);
-    ({ folder } = entry);
-    const made = folder ? { text: "", look: "" } : copiesOf(entry);
+    const { folder } = entry;
+    const hasDetails = shelf.own && !folder;
+    if (folder) name.parentElement.dataset.folder = entry.key;
+    else delete name.parentElement.dataset.folder;
+    const made = !hasDetails ? { text: "", look: "" } : copiesOf(entry);
     const when = entry.time && !folder ? ago(entry.time) : "";
     const many = folder ? "" : size(entry.size);
     draw(picture, iconOf(entry));
-    if (shown !== entry || !tiles) photo.hidden = true;
-    shown = entry;
-    if (tiles && photo.hidden && hasThumb(entry)) {
-      thumb(entry, ({ url, turn }) => {
-        Object.assign(photo, { src: url, hidden: false, className: `turn${turn}` });
-      }, () => shown === entry && photo.isConnected);
-    }
-    draw(more.firstChild, folder ? "trash" : "info");
+    showThumb(photo, tiles ? entry : null);
+    draw(more.firstChild, hasDetails ? "info" : "more");
     name.classList.toggle("folder", folder);
     set(link, entry.name);
-    link.href = hashOf(entry.key);
+    link.href = shelf.hashOf(entry.key);
     link.title = entry.name;
     where.hidden = !found;
     about.hidden = found;
-    if (found) set(where, folderPart(folder ? entry.key.slice(0, -1) : entry.key).slice(0, -1) || "Files");
+    if (found) set(where, bare(parentOf(entry.key)).slice(shelf.own ? 0 : 1) || shelf.title);
     set(about, [many, when, made.look === "warn" && made.text].filter(Boolean).join(" · "));
     set(copies, made.text);
     copies.className = `copies ${made.look}`;
     set(time, when);
     time.title = when && dayAndTime(entry.time);
     set(bytes, many);
-    more.title = `${folder ? "Remove" : "Details of"} ${entry.name}`;
+    more.title = `${hasDetails ? "Details of" : "Actions for"} ${entry.name}`;
     more.setAttribute("aria-label", more.title);
+    pick.setAttribute("aria-label", pick.title = `Select ${entry.name}`);
   }
-  return { cells: [name, copies, time, bytes, h("div", { role: "gridcell", class: "more" }, more)], fill };
+  return { cells: [name, copies, time, bytes, h("div", { role: "gridcell", class: "more" }, pick, more)], fill };
 }

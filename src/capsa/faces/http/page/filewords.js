@@ -9,7 +9,7 @@ export const kindOf = (type) => KINDS.find(([start]) => type?.startsWith(start))
 
 // In how many copies a file is, and whether that is well: `look` is "good", "warn" or "".
 export function copiesOf({ copies, offloaded }) {
-  if (!copies) return { text: "stored by another device", look: "" };
+  if (!copies) return { text: "from another computer", look: "" };
   const { durable, wanted, offline } = copies;
   if (durable < wanted) return { text: `${durable} of ${count(wanted, "copy", "copies")}`, look: "warn" };
   if (offloaded) return { text: `on ${count(durable, "other computer")}`, look: "good" };

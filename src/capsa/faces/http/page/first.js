@@ -1,9 +1,9 @@
 // The first steps, where this computer has no home yet: begin a network, join one, or come back to one.
 
 import { call } from "./api.js";
-import { button, h } from "./dom.js";
+import { button, h, sentences } from "./dom.js";
 import { icon } from "./icons.js";
-import { enter, form, nameField, remember, sentences, typed } from "./making.js";
+import { enter, form, nameField, remember, typed } from "./making.js";
 import { checkedField, connected, warning } from "./pasting.js";
 import { showProblem } from "./problems.js";
 import { another, lost, waysBack } from "./returning.js";
@@ -55,7 +55,7 @@ function begin(known) {
     h("input", { type: "radio", name: "homes", value: count, checked: count === String(typed.homes ?? 2), onchange: () => { remember({ homes: count }); explain(); } }), label));
   return h("section", { class: "steps" },
     h("h1", {}, "Begin"),
-    form("Make my home", known, (passphrase) => call("POST", "/first-steps/home", { name: typed.name, passphrase, homes: Number(typed.homes ?? 2) }),
+    form("Make my home", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings, homes: Number(typed.homes ?? 2) }),
       ownName(),
       h("fieldset", { "aria-describedby": "homes-note" }, h("legend", {}, "How many homes will take part, yours included?"), h("div", { class: "choices" }, choices), note)));
 }
@@ -85,11 +85,11 @@ function join(known) {
     }
   }
 
-  async function make(passphrase) {
+  async function make(settings) {
     const joining = { name: typed.name, invite: invite.field.value };
     question.replaceChildren();
     if (denied === joining.name || !(await call("POST", "/first-steps/name", joining)).taken) {
-      return call("POST", "/first-steps/home", { ...joining, passphrase }).catch((problem) => {
+      return call("POST", "/first-steps/home", { ...joining, ...settings }).catch((problem) => {
         if (problem.status !== 409) throw problem;
         question.replaceChildren(spent(problem, joining.invite));
       });

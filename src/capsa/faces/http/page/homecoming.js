@@ -1,10 +1,12 @@
 // After the loss of a computer: say which one this replaces, and bring its folders back. The node does the work and
 // knows how far it is, so a reload loses nothing.
 
-import { call, unlockForLong } from "./api.js";
+import { call } from "./api.js";
+import { chooseLocal } from "./chooser.js";
 import { ask, button, h, notify, notifyProblem } from "./dom.js";
 import { icon as draw } from "./icons.js";
 import { lossLines } from "./loss.js";
+import { allowUnattended } from "./passphrase.js";
 import { openTheft } from "./shutting.js";
 import { ago, count, dayAndTime, size } from "./words.js";
 
@@ -14,7 +16,6 @@ export const hidden = true;
 
 const EVERY_MS = 1000;
 const OFFER_EVERY_MS = 15000;
-const SOON_MS = 7 * 86400000;
 const BEGUN = "homecoming"; // in the browser's storage, from "I lost my computer" until the person is done
 
 const changed = () => dispatchEvent(new Event("capsa:changed"));
@@ -48,7 +49,7 @@ export async function show(_place, main) {
   async function look() {
     const { computers: others } = await call("GET", "/replaceable"); // first, since it has the node hear all members
     const { restorations } = await call("GET", "/restorations"); // before the folders, so that none is done and still paused
-    const [backups, { members }, { owner, node }, keys] = await Promise.all([call("GET", "/backups"), call("GET", "/members?revoked=true"), call("GET", "/status"), call("GET", "/keys")]);
+    const [backups, { members }, { owner, node }, here] = await Promise.all([call("GET", "/backups"), call("GET", "/members?revoked=true"), call("GET", "/status"), call("GET", "/local/backups").catch(() => null)]);
     const me = members.find((one) => one.owner === owner);
     const before = me.devices.filter(({ successor }) => successor === node).map(({ name }) => `“${name}”`);
     jobs = new Map(restorations.map((job) => [job.key, job]));
@@ -67,8 +68,8 @@ export async function show(_place, main) {
         : own.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
       h("ul", { class: "items" }, own.map(folderRow)),
       ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations"), { look: "primary", picture: "download" })),
-      keys.passphrase && own.length > left.length && new Date(keys.until) - Date.now() < SOON_MS && h("p", { class: "actions" },
-        "A backup needs your keys, and they lock again soon.", button("Keep them open …", () => unlockForLong().then(again, () => {}), { picture: "lock" })),
+      here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
+        "A backup needs your keys, and they lock again soon.", button("Let capsa open them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
       Object.entries(backups.on_problem).map(([name, command]) =>
         h("p", { class: "note" }, `When something was wrong, “${name}” ran `, h("span", { class: "mono" }, command.join(" ")), ". To run it here, set it as on_problem in capsa.toml.")));
     follow();
@@ -85,7 +86,7 @@ export async function show(_place, main) {
   function folderRow(folder) {
     const job = jobs.get(folder.key);
     const lines = [
-      h("p", {}, h("strong", {}, folder.key), " → ", h("span", { class: "mono" }, folder.target)),
+      h("p", {}, h("strong", {}, folder.key), " → ", h("span", { class: "mono" }, job?.progress?.folder || folder.target)),
       h("p", { class: "quiet" }, `${count(folder.files, "file")}, ${size(folder.size)}`, folder.last && `, as on ${dayAndTime(folder.last)}`),
       (job?.notes ?? []).map((note) => h("p", { class: "note" }, note)),
     ].flat();
@@ -94,9 +95,13 @@ export async function show(_place, main) {
       return h("li", {}, lines, bars.get(folder.key));
     }
     if (folder.state === "here") return h("li", {}, lines, h("p", { class: "good" }, `It is back, and is backed up ${folder.schedule}.`));
-    const problem = folder.refusal || job?.problem;
+    const problem = job?.problem || folder.refusal;
     const confirmed = (question, text, label, path, more) => button(`${label} …`, async () => await ask(question, text, label, { danger: true }) && act([folder], path, more), { look: "plain" });
     return h("li", {}, lines, problem ? h("p", { class: "bad", role: "alert" }, problem) : null, h("p", { class: "actions" },
+      button("Another place …", async () => {
+        const into = await chooseLocal(`Bring ${folder.key} back into`, "Restore here");
+        if (into) await act([folder], "/local/backups/relocate", { into });
+      }, { look: "plain" }),
       job?.progress && confirmed("Go on although files are missing?", "The folder is backed up as it is on this computer. If members are off, wait for them instead, and try again.", "Go on without them", "/backups/resume", { anyway: true }),
       confirmed(`Stop backing up ${folder.key}?`, "What is stored stays under Files. The folder is not brought back to this computer.", "Do not bring it back", "/backups/dismiss")));
   }

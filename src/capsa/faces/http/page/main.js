@@ -1,5 +1,6 @@
 // Show the view that the address names: `#/files/photos%2F` is `files` with `photos/`.
 
+import * as backups from "./backups.js";
 import { takeDrops } from "./choosing.js";
 import { h } from "./dom.js";
 import * as files from "./files.js";
@@ -10,13 +11,15 @@ import * as network from "./network.js";
 import * as past from "./past.js";
 import { showProblem } from "./problems.js";
 import * as removed from "./removed.js";
+import * as settings from "./settings.js";
+import * as shared from "./shared.js";
 import { showUploads } from "./uploadpanel.js";
 import * as welcome from "./welcome.js";
 
 // Each view has a `title` and an `icon` for the navigation, unless it is `hidden` there, and `show(place, main)`, which
 // fills its own element `main` and may return what ends the view. With `move(place)`, it may go there by itself. One that
 // is a `part` of another is not named there.
-const VIEWS = { files, past, removed, network, welcome, homecoming };
+const VIEWS = { files, past, shared, backups, removed, network, settings, welcome, homecoming };
 
 let end = () => {};
 let view = files;
@@ -67,6 +70,7 @@ document.querySelector(".skip").addEventListener("click", () => document.getElem
 show();
 showHealth(document.getElementById("standing"));
 homecoming.showOffer(document.getElementById("offer"));
+settings.suggestCopies(document.getElementById("suggestion"));
 showUploads(document.getElementById("corner"));
 takeDrops(files.folder);
 

@@ -1,14 +1,15 @@
 // What all first steps share: the form that makes the home, and what was typed. Only what is no secret of the owner
 // outlasts the page.
 
-import { button, h } from "./dom.js";
+import { button, choice, h, sentences } from "./dom.js";
+import { ROUTER_NOTE } from "./router.js";
+import { size } from "./words.js";
 
 const NAME_MAX = 64;
 const LOOK_EVERY_MS = 500;
 
 export const typed = JSON.parse(localStorage.getItem("first-steps") ?? "{}");
 export const remember = (change) => localStorage.setItem("first-steps", JSON.stringify(Object.assign(typed, change)));
-export const sentences = (problem) => [problem.message, problem.hint].filter(Boolean).join(" ");
 
 // A field for `typed[id]`.
 export const nameField = (id, label, note, attributes) => h("div", {},
@@ -16,9 +17,10 @@ export const nameField = (id, label, note, attributes) => h("div", {},
   h("input", { id, value: typed[id] ?? "", required: true, maxlength: NAME_MAX, oninput: (event) => remember({ [id]: event.target.value }), ...attributes }),
   h("p", { class: "note" }, note));
 
-// `make(passphrase)` makes the home; it returns false if it did not, and has shown why.
+// `make(settings)` makes the home; it returns false if it did not, and has shown why.
 export function form(label, known, make, ...fields) {
   const passphrase = h("input", { id: "passphrase", type: "password", autocomplete: "off", "aria-describedby": "passphrase-note" });
+  const space = h("input", { id: "space", type: "number", min: 0, step: "any", required: true, value: typed.space ?? known.capacity / 1e9, "aria-describedby": "space-note", oninput: () => remember({ space: space.value }) });
   const wrong = h("p", { class: "wrong", role: "alert" });
   const go = h("button", { class: "primary" }, label);
 
@@ -28,7 +30,7 @@ export function form(label, known, make, ...fields) {
     go.disabled = true;
     go.textContent = "One moment …";
     try {
-      if (await make(passphrase.value)) return enter();
+      if (await make({ passphrase: passphrase.value, capacity: Math.round(space.value * 1e9), map_port: Boolean(typed.router) })) return enter();
     } catch (problem) {
       if (problem.status === 404) return enter();
       wrong.textContent = sentences(problem);
@@ -38,6 +40,10 @@ export function form(label, known, make, ...fields) {
   }
 
   return h("form", { onsubmit: submit, oninput: () => { wrong.textContent = ""; } }, fields,
+    h("div", {}, h("label", { for: "space", class: "asked" }, "How much space do you give the others?"), h("div", { class: "row amount" }, space, "GB at most"),
+      h("p", { class: "note", id: "space-note" }, `This disk has ${size(known.free)} free. You can change it later.`)),
+    h("fieldset", {}, h("legend", {}, "Do the others live in another house?"),
+      choice("checkbox", "router", "Yes, ask my router to let them through", ROUTER_NOTE, { checked: Boolean(typed.router), onchange: ({ target }) => remember({ router: target.checked }) })),
     h("details", {}, h("summary", {}, "Protect it with a passphrase"),
       h("label", { for: "passphrase" }, "Passphrase"), passphrase,
       h("p", { class: "note", id: "passphrase-note" }, "You type it when you use your files. Without one, whoever can read this computer's disk can read them. You can set it later, too.")),

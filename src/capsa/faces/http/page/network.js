@@ -10,6 +10,7 @@ import { showKeeping } from "./keeping.js";
 import { tellLoss } from "./loss.js";
 import { People } from "./people.js";
 import { aloneOf, Picture } from "./picture.js";
+import { pasteCard } from "./router.js";
 import { since, size, until } from "./words.js";
 
 export const title = "Network";
@@ -26,7 +27,7 @@ export async function show(_place, main) {
   const keeping = h("section", { "aria-label": "What is kept" });
   const people = new People(status, () => look());
   main.append(
-    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
+    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Paste a card", pasteCard), button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
     h("div", { class: "sheet" }, ground, answer), list, people.place, keeping);
 
   const here = status.node;

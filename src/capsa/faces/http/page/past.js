@@ -3,14 +3,16 @@
 import { call, fileUrl } from "./api.js";
 import { ask, button, empty, h, notify, notifyProblem } from "./dom.js";
 import { openChanges } from "./changes.js";
-import { Entries, entryOf, folderOf, pause } from "./entries.js";
+import { download } from "./downloads.js";
+import { bare, Entries, entryOf, folderOf, pause } from "./entries.js";
 import { folderPart, hashOf, pastHash } from "./filerow.js";
 import { icon as picture } from "./icons.js";
 import { makePastRow } from "./pastrow.js";
+import { openRestore } from "./restore.js";
 import { Rows } from "./rows.js";
 import { TimeLine } from "./timeline.js";
 import { openViewer } from "./viewer.js";
-import { count, dayInFull } from "./words.js";
+import { count, dayAndTime, dayInFull } from "./words.js";
 
 export const title = "Earlier days";
 export const part = "files";
@@ -84,7 +86,8 @@ class Past {
           button("What changed", () => openChanges(this.folder, this.days, this.index)),
           button("Make a snapshot now", () => makeSnapshot(folder), { look: "plain" }))),
       h("div", { class: "title" }, h("div", {}, parts.length > 0 && this.crumbs, h("h1", {}, this.name), this.told),
-        h("div", { class: "actions" }, button(folder ? "Bring this folder back" : "Bring everything back", () => this.bringBack(folder, this.name), { picture: "again" }))),
+        h("div", { class: "actions" }, button("Download", () => download([folderOf(folder)], { at: this.at }).catch(notifyProblem), { picture: "download" }),
+          button(folder ? "Bring this folder back" : "Bring everything back", () => this.bringBack(folder, this.name), { picture: "again" }))),
       this.body);
   }
 
@@ -167,11 +170,13 @@ class Past {
       this.close = null;
       this.rows.go(this.entries.indexOf(entry.key));
     };
-    viewer.show({ ...entry, about: then, tools: [button("Bring back", () => this.bringBack(entry.key, entry.name), { picture: "again" })] }, `${fileUrl(entry.key)}?${new URLSearchParams({ at: this.at })}`);
+    viewer.show({ ...entry, at: this.at, about: then, tools: [button("Bring back", () => this.bringBack(entry.key, entry.name), { picture: "again" })] }, `${fileUrl(entry.key)}?${new URLSearchParams({ at: this.at })}`);
   }
 
-  // Have today what was there then; what came later stays.
+  // Have today what was there then; what came later stays. A backup follows its folder, so that is restored instead.
   async bringBack(key, name) {
+    const [{ kept }, { local }] = await Promise.all([call("GET", "/status"), call("GET", "/to-do")]);
+    if (local && kept.some((one) => key.startsWith(`${one.key}/`))) return openRestore(bare(key), { home: true, at: this.at, when: dayAndTime(this.days[this.index].created) }).catch(notifyProblem);
     const folder = !key || key.endsWith("/");
     const when = dayInFull(this.days[this.index].created);
     if (folder && !(await ask(`Bring ${key ? name : "everything"} back?`, `All files in it will be as they were on ${when}. What you added later stays, and so do today's versions.`, "Bring back"))) return;

@@ -1,8 +1,7 @@
 // Fields for long texts that are typed, pasted, chosen or scanned, and that are checked as they come.
 
-import { button, h } from "./dom.js";
+import { button, h, sentences } from "./dom.js";
 import { icon } from "./icons.js";
-import { sentences } from "./making.js";
 import { readFile, scan } from "./scanning.js";
 
 const PAUSE_MS = 700;

@@ -1,17 +1,16 @@
-// Several files chosen together: with Ctrl or Shift and the mouse, with the space bar, or by a long touch.
+// Several files chosen together: by their ticks, with Ctrl or Shift and the mouse, with the space bar, or by a long touch.
 
-import { fileUrl } from "./api.js";
-import { button, h } from "./dom.js";
+import { button, h, iconButton } from "./dom.js";
 import { count } from "./words.js";
 
 export class Picked {
-  // `all()` returns the entries in their order, `changed()` shows the choice, `remove(entries)` removes them.
-  constructor({ all, changed, remove }) {
-    Object.assign(this, { all, changed, keys: new Set(), last: 0 });
+  // `all()` returns the entries in their order, `changed()` shows the choice, `buttons(entries)` act on it.
+  constructor({ all, changed, buttons }) {
+    Object.assign(this, { all, changed, buttons, keys: new Set(), last: 0 });
     this.told = h("p", { role: "status" });
-    this.bar = h("div", { class: "picked sheet", hidden: true }, this.told,
-      h("div", { class: "actions" }, button("Remove", () => remove(this.entries), { picture: "trash" }),
-        this.download = button("Download", () => this.save(), { picture: "download" }), button("Clear", () => this.clear(), { look: "plain" })));
+    this.actions = h("div", { class: "actions" });
+    this.bar = h("div", { class: "picked sheet", hidden: true },
+      h("div", { class: "row" }, iconButton("close", "Clear", () => this.clear()), this.told, button("Select all", () => this.takeAll(), { look: "plain" })), this.actions);
   }
 
   get entries() {
@@ -33,6 +32,11 @@ export class Picked {
     this.show();
   }
 
+  takeAll() {
+    for (const { key } of this.all()) this.keys.add(key);
+    this.show();
+  }
+
   clear() {
     this.keys.clear();
     this.show();
@@ -41,12 +45,8 @@ export class Picked {
   show() {
     this.bar.hidden = !this.keys.size;
     this.told.textContent = this.keys.size ? `${count(this.keys.size, "item")} chosen` : "";
-    this.download.hidden = [...this.keys].some((key) => key.endsWith("/"));
+    this.actions.replaceChildren(...(this.keys.size ? this.buttons(this.entries) : []));
     this.changed();
-  }
-
-  save() {
-    for (const { key, name } of this.entries) h("a", { href: `${fileUrl(key)}?download=true`, download: name }).click();
   }
 
   // Whether a click on a row was about the choice, and not to open it.

@@ -18,10 +18,10 @@ export function showProblem(problem, place, again) {
 function showWayIn(place, again) {
   const field = h("input", { id: "token", type: "password", autocomplete: "current-password", required: true, spellcheck: "false" });
   const wrong = h("p", { class: "wrong", role: "alert" });
-  const form = h("form", { onsubmit: enter }, h("label", { for: "token" }, "Or type the token that ", h("code", {}, "capsa web --token"), " prints"),
+  const form = h("form", { onsubmit: enter }, h("label", { for: "token" }, "Or type the token for programs"),
     h("div", { class: "row" }, field, h("button", { class: "primary" }, "Open")), wrong);
   place.replaceChildren(h("section", { class: "problem" }, icon("lock"), h("h1", {}, "This browser is not logged in."),
-    h("p", {}, "On the computer where capsa runs, type ", h("code", {}, "capsa web"), ". It opens this page for you."), form));
+    h("p", {}, "On the computer where capsa runs, open it from the menu, or type ", h("code", {}, "capsa web"), ". It opens this page for you."), form));
 
   async function enter(event) {
     event.preventDefault();
@@ -39,7 +39,7 @@ function showWayIn(place, again) {
 
 function showAway(place, again) {
   place.replaceChildren(h("section", { class: "problem", role: "alert" }, icon("clock"), h("h1", {}, "The node on this computer does not answer."),
-    h("p", {}, "Start it with ", h("code", {}, "capsa up"), ". This page goes on by itself as soon as it runs.")));
+    h("p", {}, "Open capsa from the menu, or type ", h("code", {}, "capsa web"), ". This page goes on by itself as soon as it runs.")));
   const timer = setInterval(async () => {
     try {
       if ((await fetch("/healthz", { cache: "no-store" })).ok) {

@@ -1,8 +1,10 @@
-// What was removed and can still be taken back.
+// What was removed and can still be taken back. A folder is one row, which opens.
 
 import { call } from "./api.js";
 import { button, empty, h, notify, notifyProblem } from "./dom.js";
-import { restoreAll } from "./removing.js";
+import { bare } from "./entries.js";
+import { icon as draw } from "./icons.js";
+import { takeBack } from "./removing.js";
 import { ago, count, size, span } from "./words.js";
 
 const HOUR_MS = 3600000;
@@ -10,29 +12,32 @@ const HOUR_MS = 3600000;
 export const title = "Removed";
 export const icon = "trash";
 
-export async function show(place, main, after = "") {
-  main.replaceChildren(h("div", { class: "title" }, h("div", {}, h("h1", {}, "Removed"), h("p", { class: "told" }, "Looking …"))));
-  const { removed, more, next } = await call("GET", `/trash?${new URLSearchParams({ after })}`);
-  main.replaceChildren(h("div", { class: "title" }, h("div", {}, h("h1", {}, "Removed"),
-    removed.length > 0 && h("p", { class: "told" }, `${count(removed.length, "file")}${more ? " and more" : ""}. They are gone for good after about 30 days.`))));
-  if (!removed.length) {
+export async function show(folder, main, after = "") {
+  const told = h("p", { class: "told" }, "Looking …");
+  const crumbs = folder !== "" && h("nav", { class: "crumbs", "aria-label": "Folders" }, h("a", { href: "#/removed/" }, title));
+  main.replaceChildren(h("div", { class: "title" }, h("div", {}, crumbs, h("h1", {}, bare(folder) || title), told)));
+  const { rows, next } = await call("GET", `/bin?${new URLSearchParams({ folder, after })}`);
+  told.textContent = rows.length ? "What is here is gone for good after about 30 days." : "";
+  if (!rows.length) {
     main.append(empty("trash", "Nothing was removed", "What you remove stays here for about 30 days."));
     return;
   }
-  const back = (entry) => async (event) => {
-    event.target.disabled = true;
-    try {
-      await restoreAll([entry]);
-      notify(`${entry.key} is back.`);
-    } catch (problem) {
-      notifyProblem(problem);
-    }
-    await show(place, main);
-  };
-  const now = Date.now();
-  main.append(h("ul", { class: "binned sheet" }, removed.map((entry) => h("li", {},
-    h("div", {}, h("span", { class: "name" }, entry.key),
-      h("span", { class: "quiet" }, [size(entry.size), entry.removed && `removed ${ago(entry.removed)}`, entry.until && `for ${span(Math.ceil((Date.parse(entry.until) - now) / HOUR_MS) * 3600)} more`, entry.state === "partly" && "not all of it is left"].filter(Boolean).join(" · "))),
-    entry.state === "gone" ? h("span", { class: "quiet" }, "gone") : button("Take back", back(entry), { "aria-label": `Take back ${entry.key}` })))));
-  if (next) main.append(h("p", { class: "actions" }, button("Show the next ones", () => show(place, main, next).catch(notifyProblem))));
+
+  async function back({ target }, key) {
+    target.disabled = true;
+    await takeBack(key).then((now) => notify(now === bare(key) ? `${now} is back.` : `${bare(key)} is back as ${now}, since its name is in use.`), notifyProblem);
+    await show(folder, main);
+  }
+
+  main.append(h("ul", { class: "binned sheet" }, rows.map((row) => {
+    const name = bare(row.key.slice(folder.length));
+    const isFolder = row.key.endsWith("/");
+    const left = row.until && span(Math.ceil((Date.parse(row.until) - Date.now()) / HOUR_MS) * 3600);
+    const facts = [isFolder && count(row.files, "file"), size(row.size), row.removed && `removed ${ago(row.removed)}`, left && `for ${left} more`, row.state === "partly" && "not all of it is left"];
+    return h("li", {}, draw(isFolder ? "folder" : "file"),
+      h("div", {}, isFolder && row.files ? h("a", { class: "name", href: `#/removed/${encodeURIComponent(row.key)}` }, name) : h("span", { class: "name" }, name),
+        h("span", { class: "quiet" }, facts.filter(Boolean).join(" · "))),
+      row.state === "gone" ? h("span", { class: "quiet" }, "gone") : button("Take back", (event) => back(event, row.key), { "aria-label": `Take back ${name}` }));
+  })));
+  if (next) main.append(h("p", { class: "actions" }, button("Show the next ones", () => show(folder, main, next).catch(notifyProblem))));
 }

@@ -1,36 +1,30 @@
 // Remove files and folders, and take them back.
 
-import { call, keyPath } from "./api.js";
-import { notify, notifyProblem } from "./dom.js";
+import { call, keyPath, Problem } from "./api.js";
+import { meanwhile, notify, notifyProblem } from "./dom.js";
+import { bare, nameOf } from "./entries.js";
 import { count } from "./words.js";
 
-const AT_ONCE = 4;
-
-// Remove them; `back` is called when the person took that back.
-export async function removeEntries(entries, back) {
+// Remove them; `gone(keys)` hears of those that were, also after a failure, and `back()` that this was undone.
+export async function removeEntries(entries, gone, back) {
   const removed = [];
-  for (const { key, folder } of entries) {
-    const path = folder ? `${keyPath(key.slice(0, -1))}?recursive=true` : keyPath(key);
-    removed.push(...(await call("DELETE", `/files/${path}`)).removed);
+  try {
+    await meanwhile(`Removing ${nameOf(entries)} …`, (async () => {
+      for (const entry of entries) {
+        await call("DELETE", `/files/${keyPath(bare(entry.key))}${entry.folder ? "?recursive=true" : ""}`);
+        removed.push(entry);
+      }
+    })());
+  } finally {
+    gone(removed.map(({ key }) => key));
+    const undo = async () => { for (const { key } of removed) await takeBack(key); };
+    if (removed.length) notify(`${nameOf(removed)} ${removed.length === 1 ? "is" : "are"} removed.`, { label: "Undo", action: () => undo().catch(notifyProblem).then(back) });
   }
-  const [one] = entries;
-  const text = entries.length === 1 ? `${one.name} is removed.` : `${count(entries.length, "file")} are removed.`;
-  notify(text, { label: "Undo", action: async () => {
-    try {
-      await restoreAll(removed);
-      back();
-    } catch (problem) {
-      notifyProblem(problem);
-    }
-  } });
 }
 
-// Take back what a removal, or a line of the trash, was about. Of a file with several versions it is the newest; the
-// others stay in the trash.
-export async function restoreAll(removed) {
-  const left = [...removed];
-  const work = async () => {
-    for (let one = left.pop(); one; one = left.pop()) await call("POST", "/trash/restore", { key: one.key, version: one.id });
-  };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
+// Take a file or a folder back from the bin, and return the key that it has now.
+export async function takeBack(key) {
+  const done = await meanwhile(`Taking ${bare(key)} back …`, call("POST", "/bin/restore", { key }));
+  if (done.failed) throw new Problem({ title: `${count(done.failed, "file")} did not come back.`, hint: done.failure });
+  return done.key;
 }

@@ -40,9 +40,9 @@ function comeBack(known, title, lead) {
     return facts.reached ? connected(facts) : warning("No member answers at the addresses on this card.", NEW_CARD, [button("Try again", () => card.check(), { picture: "again" })]);
   }
 
-  async function make(passphrase) {
+  async function make(settings) {
     try {
-      return await call("POST", "/first-steps/recovery", { words: words.field.value, card: card.field.value, name: typed.computer, passphrase });
+      return await call("POST", "/first-steps/recovery", { words: words.field.value, card: card.field.value, name: typed.computer, ...settings });
     } catch (problem) {
       if (problem.status === 503) problem.hint = NEW_CARD;
       throw problem;

@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 const SPARE = 8; // rows above and below what is seen
 
 // `make(act)` returns a row with its `cells`, and `fill(row, index)` has it say what it should; rows are used again.
-// `act(name, index)` does "open", "remove", "details", "pick", "reach" or "up"; `click(event, index)` hears of clicks.
+// `act(name, index)` does "open", "remove", "details", "pick", "reach", "all" or "up"; `click(event, index)` hears of clicks.
 export class Rows {
   constructor({ label, head, make, fill, act, click }) {
     Object.assign(this, { make, fill, act, count: 0, active: 0, shown: new Map(), spare: [] });
@@ -47,7 +47,11 @@ export class Rows {
     this.count = count;
     this.active = Math.max(0, Math.min(active, count - 1));
     this.element.setAttribute("aria-rowcount", count + 1);
-    for (const index of this.shown.keys()) this.drop(index);
+    for (const [index, row] of this.shown) { // rows that stay keep their pictures
+      if (index < count) row.element.setAttribute("tabindex", index === this.active ? 0 : -1);
+      else this.drop(index);
+    }
+    this.refill();
     this.measure();
     this.draw();
     if (focused) this.go(this.active);
@@ -150,6 +154,10 @@ export class Rows {
   }
 
   press(event) {
+    if ((event.ctrlKey || event.metaKey) && event.key === "a") {
+      event.preventDefault();
+      this.act("all", this.active);
+    }
     if (event.ctrlKey || event.altKey || event.metaKey || !this.space.contains(event.target)) return;
     const page = Math.max(1, Math.floor(innerHeight / this.height) - 3) * this.per;
     const aside = this.per > 1 ? { ArrowRight: 1, ArrowLeft: -1 } : {};

@@ -5,12 +5,12 @@ import { button, h, openDialog } from "./dom.js";
 let asking = null;
 
 // Resolves when `open(passphrase)` has opened the keys; throws `locked` if the person gives up.
-export function unlock(open, locked, title = "Your files are locked", time = "eight hours") {
-  asking ??= question(open, locked, title, time).finally(() => { asking = null; });
+export function unlock(open, locked) {
+  asking ??= question(open, locked).finally(() => { asking = null; });
   return asking;
 }
 
-function question(open, locked, title, time) {
+function question(open, locked) {
   return new Promise((resolve, reject) => {
     const passphrase = h("input", { type: "password", id: "passphrase", autocomplete: "current-password", required: true, autofocus: true, "aria-describedby": "passphrase-wrong" });
     const wrong = h("p", { id: "passphrase-wrong", class: "wrong", role: "alert" });
@@ -30,8 +30,8 @@ function question(open, locked, title, time) {
         go.disabled = false;
       }
     };
-    const dialog = openDialog(title, h("form", { onsubmit: submit },
-      h("p", {}, `Your passphrase opens them for ${time}.`),
+    const dialog = openDialog("Your files are locked", h("form", { onsubmit: submit },
+      h("p", {}, "Your passphrase opens them for eight hours."),
       h("label", { for: "passphrase" }, "Passphrase"), passphrase, wrong,
       h("footer", { class: "actions" }, go, button("Not now", () => dialog.close()))));
     dialog.addEventListener("close", () => reject(locked));

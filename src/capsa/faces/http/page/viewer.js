@@ -48,7 +48,7 @@ export function openViewer({ next = () => null, go, remove, close }) {
     behind.disabled = !next(what, 1);
     before.hidden = behind.hidden = !go;
     tools.replaceChildren(...(what.tools ?? [iconButton("info", "Details", () => openDetails(what, () => remove(what))),
-      iconButton("share", "Share", () => openShare(what).catch(notifyProblem))]),
+      iconButton("share", "Share", () => openShare([what]).catch(notifyProblem))]),
       h("a", { class: "button bare", href: `${url}${url.includes("?") ? "&" : "?"}download=true`, download: what.name, title: "Download", "aria-label": "Download" }, icon("download")),
       ...(remove ? [iconButton("trash", "Remove", () => remove(what))] : []), iconButton("close", "Close", close));
     try {

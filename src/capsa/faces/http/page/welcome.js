@@ -6,24 +6,26 @@ import { icon as draw } from "./icons.js";
 import { forgetInvite, showInvite } from "./inviting.js";
 import { letPhoneIn } from "./phones.js";
 import { printKit, tryWords } from "./recovery.js";
+import { routerButtons, routerLines } from "./router.js";
 
-export let title = "First steps";
+export const title = "First steps";
+export let hidden = true;
 export const icon = "home";
 
 const EVERY_MS = 2000;
 
 // Find out whether something is left to do, which the navigation says; return whether that changed.
 export async function remind() {
-  const before = title;
-  title = (await call("GET", "/to-do")).words_tried === null ? "First steps" : "This computer";
-  return title !== before;
+  const before = hidden;
+  hidden = (await call("GET", "/to-do")).words_tried !== null;
+  return hidden !== before;
 }
 
 export async function show(_place, main) {
   const known = await look();
-  const parts = [people(), firstFile(known), words(known), service(known)].filter(Boolean);
+  const parts = [people(), firstFile(known), known.toDo.local && backup(), words(known), service(known)].filter(Boolean);
   const lead = h("p", { class: "lead" });
-  main.append(h("div", { class: "steps" }, h("h1", {}, title === "This computer" ? title : known.name ? `Welcome, ${known.name}` : "Welcome"), lead, h("ol", { class: "todo" }, parts.map((part) => part.element)),
+  main.append(h("div", { class: "steps" }, h("h1", {}, known.toDo.words_tried ? "This computer" : known.name ? `Welcome, ${known.name}` : "Welcome"), lead, h("ol", { class: "todo" }, parts.map((part) => part.element)),
     h("section", { class: "sheet phone" }, draw("picture"), h("div", {}, h("h2", {}, "Are your photos on your phone?"),
       h("p", {}, "Open this page there, and store them from it."),
       button("Let a phone in", () => letPhoneIn().catch(notifyProblem)))),
@@ -51,14 +53,11 @@ export async function show(_place, main) {
 }
 
 async function look() {
-  const [{ nodes }, status, toDo, { files }] = await Promise.all([call("GET", "/peers"), call("GET", "/status"), call("GET", "/to-do"), call("GET", "/files?limit=1")]);
+  const [{ nodes }, status, toDo, { files }, router] = await Promise.all([call("GET", "/peers"), call("GET", "/status"), call("GET", "/to-do"), call("GET", "/files?limit=1"), call("GET", "/router")]);
   const me = nodes.find((node) => node.node === status.node);
   const others = nodes.filter((node) => node.owner !== status.owner);
-  return { ...status, toDo, files, others, name: me?.name ?? "", addresses: me?.addresses ?? [] };
+  return { ...status, toDo, files, others, router, name: me?.name ?? "" };
 }
-
-// Whether an address may be reached from another house.
-const isPublic = (address) => !/:\/\/(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|\[?(::1|f[cde]))/.test(address);
 
 function part(heading, ...content) {
   return h("li", {}, h("span", { class: "mark", "aria-hidden": "true" }), h("div", {}, h("h2", {}, heading), content));
@@ -69,8 +68,8 @@ const names = (nodes) => new Intl.ListFormat("en").format([...new Set(nodes.map(
 function people() {
   const text = h("p", { role: "status" });
   const invite = h("div", {});
-  const far = h("details", {}, h("summary", {}, "Does the person live elsewhere?"), h("p", { class: "note" }, "Your router must let connections to port 4747 in. If neither of you can change that, first invite a third computer that both can reach, such as a friend's: it passes everything on, and sees only encrypted bytes. To let it in, start capsa here with its address: ", h("code", {}, "capsa up --peer tcp://ADDRESS:4747"), "."));
-  const element = part("Bring somebody in", text, invite, far);
+  const far = h("div", { class: "far" });
+  const element = part("Bring somebody in", text, far, invite);
   let state = "";
   return { element, update(known) {
     const here = known.others.filter((node) => node.state === "alive");
@@ -80,13 +79,16 @@ function people() {
       alone: "Send an invite to the person with whom you share space. Their computer keeps your files, and yours keeps theirs; neither can read the other's.",
       together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} here.` : `${names(known.others)} took part, but is not there now. Copies are made when both computers are on.`,
     }[now];
-    const next = `${now} ${known.others.length}`;
+    const way = JSON.stringify(known.router);
+    if (way !== far.dataset.shown) far.replaceChildren(...routerLines(known.router), h("div", {}, known.toDo.local && routerButtons(known.router)[0]));
+    far.dataset.shown = way;
+    far.hidden = here.length > 0;
+    const next = `${now} ${known.others.length} ${known.router.addresses}`;
     if (next !== state) {
-      if (now === "together") forgetInvite(); // it was used
+      if (now === "together" || state) forgetInvite(); // it was used, or has another address
       if (now === "waiting") invite.replaceChildren();
       else if (now === "alone") showInvite(invite);
       else showInvite(invite, "Invite another person", "");
-      far.hidden = now !== "alone" || known.addresses.some(isPublic);
       state = next;
     }
     return now === "together";
@@ -132,6 +134,15 @@ function firstFile() {
   } };
 }
 
+function backup() {
+  const text = h("p", {});
+  const element = part("Back up your folders", text, h("p", {}, h("a", { class: "button", href: "#/backups/" }, draw("shield"), "Choose folders")));
+  return { element, update({ kept }) {
+    text.textContent = kept.length ? `capsa backs up ${new Intl.ListFormat("en").format(kept.map(({ key }) => key))} by itself.` : "Choose them once, and capsa stores what changes by itself.";
+    return kept.length > 0;
+  } };
+}
+
 function words() {
   const text = h("p", {});
   const print = button("Show and print", () => printKit().catch(notifyProblem), { picture: "text" });
@@ -161,8 +172,8 @@ function service(first) {
   const element = part("Let it run by itself", text, h("p", {}, start));
   return { element, update({ toDo }) {
     start.hidden = toDo.starts_alone;
-    text.textContent = toDo.starts_alone ? "It starts with this computer. You may close the window where you typed the command."
-      : "Until then, it runs only as long as the window is open where you typed the command.";
+    text.textContent = toDo.starts_alone ? "It starts with this computer. If you typed a command, you may close that window."
+      : "Until then, it ends when you log out, or close the window where you typed the command.";
     return toDo.starts_alone;
   } };
 }

@@ -8,7 +8,10 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.api.copies.holders import Holders
+from capsa.api.publications import sharing
 from capsa.api.results import CopiedFile, File, StoredFile, TrashEntry, Version
+from capsa.api.snapshots.point_in_time import look_back
+from capsa.core.files.names import spellings
 from capsa.errors import UsageError
 from capsa.faces.http.operations import Call, Routes
 
@@ -49,10 +52,11 @@ class Restore(Struct, frozen=True):
 
 
 class Share(Struct, frozen=True):
-    """The file to share, by default as it is now."""
+    """The file to share, by default as it is now; with `folder`, it may be one."""
 
     key: str
     at: str | None = None
+    folder: bool = False
 
 
 class Shared(Struct, frozen=True):
@@ -127,7 +131,10 @@ async def restore(call: Call, body: Restore) -> StoredFile:
 
 @routes.add("POST", "/api/v1/share")
 async def share(call: Call, body: Share) -> Shared:
-    """Return the cap of a file."""
+    """Return the cap of a file or a folder."""
+    if body.folder:
+        then = await look_back(await call.connection(), body.at, body.key)
+        return Shared(body.key, (await sharing.share(then, spellings(body.key), folders=True, at=body.at)).cap)
     return Shared(body.key, await call.client.share(body.key, at=body.at))
 
 

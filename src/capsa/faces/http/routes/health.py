@@ -8,12 +8,14 @@ from typing import Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 from starlette.responses import Response, StreamingResponse
 
 from capsa.api.health.status import Status
 from capsa.api.health.verdict import Health
 from capsa.api.results import Balance, Loss, Peer
-from capsa.faces.http.operations import Call, Routes
+from capsa.core.text.advice import plain_advice, plain_message
+from capsa.faces.http.operations import Call, Routes, is_from_page
 
 BEAT_SECONDS: Final = 15.0
 """After so long without an event, a comment is sent: it shows either side that the other lives."""
@@ -43,7 +45,10 @@ async def get_status(call: Call) -> Status:
 @routes.add("GET", "/api/v1/health")
 async def judge_files(call: Call) -> Health:
     """Tell whether the files are safe."""
-    return await call.client.health()
+    health = await call.client.health()
+    if not is_from_page(call.request):
+        return health
+    return replace(health, sentence=plain_message(health.sentence), advice=plain_advice(health.advice))
 
 
 @routes.add("GET", "/api/v1/peers")

@@ -35,12 +35,13 @@ routes = Routes()
 class ToDo(Struct, frozen=True):
     """When the owner has shown to have the recovery words. `starts_alone`: the node starts with the computer.
 
-    `can_start_alone` says whether this computer can do that.
+    `can_start_alone` says whether this computer can do that. A `local` browser may reach its folders.
     """
 
     words_tried: datetime | None
     starts_alone: bool
     can_start_alone: bool
+    local: bool
 
 
 class TypedWords(Confidential, frozen=True):
@@ -76,9 +77,9 @@ class DrawnCode(Struct, frozen=True):
 @routes.add("GET", "/api/v1/to-do")
 async def get_to_do(call: Call) -> ToDo:
     """Tell what is left to do in a new home."""
-    root = _root(call)
+    root = call.root
     installed, possible = await asyncio.to_thread(lambda: (installed_service(root) is not None, can_be_installed(root)))
-    return ToDo(tried_at(root), installed, possible)
+    return ToDo(tried_at(root), installed, possible, call.is_local)
 
 
 @routes.add("GET", "/api/v1/kit", gives="text/html")
@@ -93,7 +94,7 @@ async def try_words(call: Call, body: TypedWords) -> Judged:
     """Check recovery words."""
     right = are_words_of(await call.client.kit(to_print=False), body.words)
     if right:
-        note_tried(_root(call), SystemClock())
+        note_tried(call.root, SystemClock())
     return Judged(right)
 
 
@@ -116,7 +117,7 @@ async def start_alone(call: Call, body: ThisNode) -> ToDo:
 
     The service ends this node and starts its own, with the settings that the home remembers.
     """
-    root = _root(call)
+    root = call.root
     _check_node(call, body.node)
     if not await asyncio.to_thread(can_be_installed, root):
         raise RefusedError("This computer starts no services for you.", "Start capsa yourself, with 'capsa web'.")
@@ -124,7 +125,7 @@ async def start_alone(call: Call, body: ThisNode) -> ToDo:
         await asyncio.to_thread(_install, root)
     except OSError as error:
         raise from_os_error(error, "The service cannot be installed") from None
-    return ToDo(tried_at(root), starts_alone=True, can_start_alone=True)
+    return ToDo(tried_at(root), starts_alone=True, can_start_alone=True, local=call.is_local)
 
 
 class PhoneLink(Struct, frozen=True):
@@ -163,7 +164,7 @@ async def shut_out(call: Call) -> None:
 
 
 def _check_node(call: Call, node: str) -> None:
-    if node != format_id(Home.open(_root(call)).node):
+    if node != format_id(Home.open(call.root).node):
         raise UsageError("This is not the id of this node.", "See 'node' in its status.")
 
 
@@ -181,7 +182,3 @@ def _install(root: Path) -> None:
         stderr=subprocess.DEVNULL,
         start_new_session=True,
     )
-
-
-def _root(call: Call) -> Path:
-    return Path(call.request.app.state.root)

@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.members.replacement import Computer, Replacement
 from capsa.api.results import Backups, Resumption
-from capsa.faces.http.operations import Call, Routes
+from capsa.core.text.advice import plain_message
+from capsa.faces.http.operations import Call, Routes, is_from_page
 from capsa.faces.http.restorations import Restorations, RestoreJob
 from capsa.faces.http.routes.members import Id
 
@@ -63,25 +65,29 @@ async def replace_computer(call: Call, body: LostComputer) -> Replacement:
 @routes.add("GET", "/api/v1/backups")
 async def get_backups(call: Call) -> Backups:
     """List the owner's backed-up folders."""
-    return await call.client.backups()
+    found = await call.client.backups()
+    if not is_from_page(call.request):
+        return found
+    return replace(found, folders=tuple(replace(one, refusal=plain_message(one.refusal)) for one in found.folders))
 
 
 @routes.add("POST", _RESTORATIONS, status=202)
 async def restore_backup(call: Call, body: Folder) -> RestoreJob:
     """Restore a paused folder, then resume its backup."""
-    return await _restorations(call).begin(body.key)
+    return await restorations_of(call).begin(body.key)
 
 
 @routes.add("GET", _RESTORATIONS)
 async def get_restorations(call: Call) -> RestoreJobs:
     """Tell how far folders are restored."""
-    return RestoreJobs(tuple(_restorations(call).jobs.values()))
+    return RestoreJobs(tuple(restorations_of(call).jobs.values()))
 
 
 @routes.add("POST", "/api/v1/backups/resume")
 async def resume_backup(call: Call, body: Resuming) -> Resumption:
     """Resume a paused backup."""
-    return await call.client.resume_backup(body.key, anyway=body.anyway)
+    done = await call.client.resume_backup(body.key, restorations_of(call).places.get(body.key), anyway=body.anyway)
+    return replace(done, notes=tuple(map(plain_message, done.notes))) if is_from_page(call.request) else done
 
 
 @routes.add("POST", "/api/v1/backups/dismiss")
@@ -90,6 +96,7 @@ async def dismiss_backup(call: Call, body: Folder) -> None:
     await call.client.dismiss_backup(body.key)
 
 
-def _restorations(call: Call) -> Restorations:
+def restorations_of(call: Call) -> Restorations:
+    """Return the jobs of the node that is asked."""
     restorations: Restorations = call.request.app.state.restorations
     return restorations

@@ -8,11 +8,14 @@ from functools import partial
 from typing import Final, cast
 
 from msgspec import Struct
+from msgspec.structs import replace
 from starlette.responses import Response
 
+from capsa.api.desktop.archives import find_archive
 from capsa.api.results import StoredFile
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import check_new_key
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.errors import NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.operations import Call, Confidential, Routes
 from capsa.faces.http.routes.files import content_headers, send_content
@@ -31,12 +34,16 @@ class OpenCap(Confidential, frozen=True):
 
 
 class SharedFile(Struct, frozen=True):
-    """A file that a cap opened; its content is at `/api/v1/shared/ID` until the node ends."""
+    """A file that a cap opened; its content is at `/api/v1/shared/ID` until the node ends.
+
+    The cap of a `folder` is downloaded as an archive.
+    """
 
     id: str
     name: str
     size: int
     media_type: str
+    folder: bool = False
 
 
 class Show(Struct, frozen=True):
@@ -90,7 +97,10 @@ async def open_shared(call: Call, body: OpenCap) -> SharedFile:
     if not looks_like_cap(cap):
         raise UsageError("This is not the text of a shared file.", "It begins with 'capsa-cap:'.")
     async with await call.client.open(cap) as file:
-        return _shared(call).add(cap, file.name, file.size, file.media_type)
+        opened = _shared(call).add(cap, file.name, file.size, file.media_type)
+    if opened.media_type != MEDIA_TYPE_SNAPSHOT:
+        return opened
+    return replace(opened, name=(await find_archive(await call.connection(keys=False), [cap])).name, folder=True)
 
 
 @routes.add(

@@ -35,7 +35,7 @@ from capsa.api.results import FailedFile, StoredFile
 from capsa.core.files.names import check_new_key
 from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError
 from capsa.faces.http.conditions import conditions_of
-from capsa.faces.http.operations import Call, Routes, TooLongError, as_json
+from capsa.faces.http.operations import Call, Routes, TooLongError, as_json, is_from_page
 from capsa.faces.http.problems import Problem, problem_of
 from capsa.faces.http.routes.files import Keep, check_conditions, content_of
 from capsa.faces.http.strictness import CONDITIONS, decode_strictly
@@ -249,7 +249,10 @@ async def put_several(call: Call, query: KeepSeveral) -> Together:
     async with uploads_of(call).batches:
         files = _split(await _read(call.request))
         outcomes = await call.files.write_several(files, **query.options)
-    failed = tuple(Failure(one.key, problem_of(one.error)) for one in outcomes if isinstance(one, FailedFile))
+    plain = is_from_page(call.request)
+    failed = tuple(
+        Failure(one.key, problem_of(one.error, plain=plain)) for one in outcomes if isinstance(one, FailedFile)
+    )
     return Together(tuple(one for one in outcomes if isinstance(one, StoredFile)), failed)
 
 

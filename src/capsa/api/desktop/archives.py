@@ -1,0 +1,85 @@
+"""Download files and folders as one ZIP archive: one's own, as they are or were, or those of another member."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import aclosing
+from os.path import commonprefix
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.publications.folders import means_published, open_published
+from capsa.api.snapshots.point_in_time import look_back
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.gets.archive import Archiver
+from capsa.client.gets.restore import selected
+from capsa.client.publications.reader import OthersContents, open_shared
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import looks_like_cap, parse_cap
+from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.errors import UsageError
+
+
+class Archive:
+    """Some files and folders that were found; `name` is a file name for their archive."""
+
+    def __init__(self, connection: HomeConnection, contents: Contents, keys: Sequence[str], *, lenient: bool) -> None:
+        self._connection = connection
+        self._contents = contents
+        self._keys = keys
+        base, trusted = _folder_around(keys), not isinstance(contents, OthersContents)
+        self._archiver = Archiver(
+            connection.link, connection.file_workers, Selection(base).prefix, trusted=trusted, lenient=lenient
+        )
+        self._lenient = lenient
+        self.name = f"{last_part(keys[0] if len(keys) == 1 else base) or 'Files'}.zip"
+
+    @property
+    def left_out(self) -> int:
+        """Return how many files were left out so far; a text in the archive names them."""
+        return self._archiver.left_out
+
+    async def stream(self) -> AsyncGenerator[bytes, None]:
+        """Yield its bytes, once. After an error they are no archive that any program takes for whole."""
+        async with aclosing(self._archiver.stream(self._versions(), self._connection.clock.now())) as pieces:
+            async for piece in pieces:
+                yield piece
+
+    async def _versions(self) -> AsyncIterator[VersionEntry]:
+        for key in self._keys:
+            async for version in selected(self._contents, Selection(key)):
+                yield version
+        if isinstance(self._contents, CurrentContents) and not self._lenient:
+            self._contents.check_whole("The archive may lack files")
+
+
+async def find_archive(
+    connection: HomeConnection, asked: Sequence[str], *, at: str | None = None, lenient: bool = False
+) -> Archive:
+    """Find keys, paths in one published folder, or the cap of a shared one; `NotFoundError` unless all exist.
+
+    A `lenient` archive does without the files that cannot be read.
+    """
+    if not asked:
+        raise UsageError("Nothing was chosen.", "Name a file or a folder.")
+    contents: Contents
+    if len(asked) == 1 and looks_like_cap(asked[0]):
+        contents = await open_shared(connection.link, connection.reader(), parse_cap(asked[0]))
+        asked = [contents.path]
+    elif await means_published(connection, asked[0]):
+        contents = await open_published(connection, asked[0])
+    else:
+        around = asked[0] if len(asked) == 1 else _folder_around(asked)
+        contents = await (await look_back(connection, at, around)).shown()
+    keys = {await contents.spelling(Selection.spellings(one)) for one in asked}
+    for key, view in (await contents.look_up_all(keys - {""})).items():
+        if view.current is None and not await contents.is_folder(key):
+            raise nothing_under(key)
+    outermost = [""] if "" in keys else sorted(key for key in keys if keys.isdisjoint(folders_of(key)))
+    return Archive(connection, contents, outermost, lenient=lenient)
+
+
+def _folder_around(keys: Sequence[str]) -> str:
+    """Return the innermost folder that has all these keys in it."""
+    return commonprefix(list(keys)).rpartition(SEPARATOR)[0]  # noqa: RUF071 - it is cut at a separator

@@ -1,0 +1,156 @@
+"""Back up folders of this computer without being asked how, and see what became of them."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import datetime
+from pathlib import Path
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.backup.mass_changes import read_watch
+from capsa.api.backup.ownership import find_clash
+from capsa.api.backup.settled import check_folder
+from capsa.api.desktop.local_folders import typed_folder, usual_folders
+from capsa.api.health.notifications import notifier_of
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import without_links
+from capsa.api.home.settings import read_settings
+from capsa.api.keystore.unattended import NoWayError, check_unattended
+from capsa.api.results import moment_if
+from capsa.api.schedule.backups import list_backups
+from capsa.api.schedule.folders import USUAL_RULES, continue_backup, kept_rules, new_rule, save_schedule
+from capsa.api.schedule.status import is_requested, read_records, request_run
+from capsa.api.snapshots.notes import is_taken, lock_of
+from capsa.client.files.disk_paths import part_of
+from capsa.core.backups import FolderRecord, describe_schedule
+from capsa.core.control.claims import BIN_DAYS
+from capsa.core.files.names import SEPARATOR, check_new_key
+from capsa.core.schedule import FolderRule, describe_failures, history_of
+from capsa.core.snapshots.rules import KeepRules, describe_rules
+from capsa.errors import NotFoundError, RefusedError, UsageError
+
+_EVERY_S: Final = 3600
+"""Not at night: a laptop is off then. A run that finds no change makes no snapshot."""
+_RULES: Final = replace(USUAL_RULES, hourly=24)
+_NAMES_TRIED: Final = 20
+
+
+class LocalBackup(Struct, frozen=True):
+    """A `folder` that is backed up under `key`, by a `schedule`; `keeps` says how long deleted files stay.
+
+    It had so many `files` when it was stored `last`. `problem` says what failed then, or since.
+    """
+
+    key: str
+    folder: str
+    state: Literal["idle", "waiting", "running", "stopped"]
+    schedule: str
+    keeps: str
+    last: datetime | None
+    files: int
+    problem: str
+
+
+class LocalBackups(Struct, frozen=True):
+    """This computer's backups, usual folders that are `offered` for one, and what a new one `keeps`.
+
+    The node may be able to open the keys `unattended`, and to show `notifications`. `changes` says that unusually many
+    files went or changed, until the owner confirms that.
+    """
+
+    folders: tuple[LocalBackup, ...]
+    offered: tuple[str, ...]
+    keeps: str
+    unattended: bool
+    notifications: bool
+    changes: str
+
+
+async def list_local_backups(connection: HomeConnection) -> LocalBackups:
+    """Return this computer's backups; the keys may be locked."""
+    try:
+        await check_unattended(connection)
+        unattended = True
+    except NoWayError:
+        unattended = False
+    return await asyncio.to_thread(_read_backups, connection.home.root, connection.clock.now(), unattended=unattended)
+
+
+def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
+    settings, histories, watch = read_settings(root), read_records(root).folders, read_watch(root)
+    days = settings.bin_days or BIN_DAYS
+
+    def describe(rule: FolderRule) -> LocalBackup:
+        history = history_of(rule, histories, now)
+        waits = is_requested(root, rule.key) or not (history.kept or history.problem)
+        runs, problem = is_taken(root, lock_of(rule.key)), history.problem or describe_failures(rule, history)
+        return LocalBackup(
+            rule.key,
+            rule.folder,
+            "stopped" if rule.stopped else "running" if runs else "waiting" if waits else "idle",
+            describe_schedule(FolderRecord.of(rule)),
+            _describe_keeping(rule.forget or settings.forget, days),
+            moment_if(history.kept),
+            history.files,
+            "Your keys were locked." if history.locked else problem and f"{problem}.",
+        )
+
+    rules = settings.keep or ()
+    return LocalBackups(
+        tuple(map(describe, rules)),
+        tuple(str(path) for path in usual_folders() if not any(path.is_relative_to(one.folder) for one in rules)),
+        _describe_keeping(_RULES, days),
+        unattended,
+        notifier_of(root, settings) is not None,
+        " ".join(one.message for one in watch.findings()) if watch else "",
+    )
+
+
+def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
+    if not rules:
+        return "Deleted files stay in the backup for good."
+    kept = describe_rules(rules).replace("snapshots", "backups")
+    return f"Deleted files stay for at least {bin_days} days, and longer in earlier backups. capsa keeps {kept}."
+
+
+async def add_backup(connection: HomeConnection, folder: str) -> str:
+    """Have the node back up a folder every hour, beginning now; return its key. A stopped backup goes on.
+
+    Raises `RefusedError` if it lies in a backup or waits to be restored, `NoWayError` if the keys would be locked.
+    """
+    root, path = connection.home.root, typed_folder(folder)
+    await asyncio.to_thread(check_folder, str(path))
+    real = without_links(path)
+    if not real.name or real.is_relative_to(without_links(root)):
+        raise UsageError(f"{path} cannot be backed up.", "Choose a folder with your own files.")
+    for rule in kept_rules(root):
+        if real == (kept := without_links(Path(rule.folder))):
+            return (await continue_backup(connection, rule.folder)).key
+        if real.is_relative_to(kept) and not rule.stopped and not rule.exclude and not rule.one_file_system:
+            raise RefusedError(f"{path} is backed up already, as a part of {rule.key}.")
+    others = (await list_backups(connection)).folders
+    if any(one.state == "paused" and without_links(Path(one.target)) == real for one in others):
+        raise RefusedError(f"{path.name} is not back from your lost computer yet.", "Bring your folders back first.")
+    key = await _free_key(connection, path, {one.key for one in others} | {one.key for one in kept_rules(root)})
+    await save_schedule(connection, replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), is_new=True)
+    return key
+
+
+async def _free_key(connection: HomeConnection, path: Path, taken: set[str]) -> str:
+    """Return the folder's name; with that of this computer, and then a number, if it is another folder's key."""
+    name = part_of(path.name)
+    computer = part_of((await connection.roster()).device_name(connection.home.node).replace(SEPARATOR, "-"))
+    for key in (name, f"{name} ({computer or 1})", *(f"{name} ({number})" for number in range(2, _NAMES_TRIED))):
+        if key not in taken and not await find_clash(connection, str(path), check_new_key(key)):
+            return key
+    raise RefusedError(f"Too many stored folders are called {name}.", "Rename this one.")
+
+
+def back_up_soon(root: Path, key: str) -> None:
+    """Have the node back up one of its folders within seconds; `NotFoundError`."""
+    if not any(rule.key == key for rule in read_settings(root).scheduled):
+        raise NotFoundError(f"{key} is not backed up from this computer.")
+    request_run(root, key)

@@ -1,0 +1,110 @@
+"""The bin as file managers show it: one row for a removed folder, and one for a file with all its versions."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from itertools import count
+from posixpath import splitext
+
+from msgspec import Struct
+
+from capsa.api.files.bin import BinDetails, list_bin, restore
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile, StoredFile
+from capsa.client.catalog.contents import Contents
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings
+from capsa.core.files.restore_paths import Selection
+
+
+class BinRow(Struct):
+    """A removed file, or a folder of which nothing is left; the `key` of that ends in a slash.
+
+    Its `files` have `size` bytes, and the last was `removed` then. All stay at least `until` then, if that is known.
+    `state` is whole, partly or gone.
+    """
+
+    key: str
+    state: str
+    files: int = 0
+    size: int = 0
+    removed: datetime | None = None
+    until: datetime | None = None
+
+
+class BinRows(Struct, frozen=True):
+    """Rows in the order of their keys; `next` is where it goes on, if it does."""
+
+    rows: tuple[BinRow, ...]
+    next: str | None = None
+
+
+class TakenBack(Struct):
+    """So many `files` are back under `key`; `failed` ones are not, the first by this `failure`."""
+
+    key: str
+    files: int = 0
+    failed: int = 0
+    failure: str = ""
+
+
+async def list_rows(connection: HomeConnection, folder: str = "", *, after: str = "", limit: int) -> BinRows:
+    """List what was removed in a folder, by default anywhere."""
+    contents, prefix = await connection.contents(), Selection.of(folder).prefix
+    rows, last = list[BinRow](), ""
+    async for entry in list_bin(connection, prefix_spellings(prefix), after):
+        if entry.key == last:  # an older version
+            continue
+        if not (rows and rows[-1].key.endswith(SEPARATOR) and entry.key.startswith(rows[-1].key)):
+            if len(rows) == limit:
+                return BinRows(tuple(rows), last)
+            key = await _row_key(contents, entry, prefix)
+            rows = [row for row in rows if row.key != key]  # it was stored empty, and filled later
+            rows.append(BinRow(key, entry.state, until=entry.until))
+        _add(rows[-1], entry)
+        last = entry.key
+    return BinRows(tuple(rows))
+
+
+async def _row_key(contents: Contents, entry: BinDetails, prefix: str) -> str:
+    """Return the outermost folder below a prefix that went with a version, or else its own key."""
+    for folder in sorted(folders_of(entry.key)):
+        if len(folder) >= len(prefix) and not await contents.is_folder(folder):
+            return folder + SEPARATOR
+    return entry.key + SEPARATOR * (entry.kind == "folder")
+
+
+def _add(row: BinRow, entry: BinDetails) -> None:
+    row.files += entry.kind != "folder"
+    row.size += entry.size
+    row.state = row.state if row.state == entry.state else "partly"
+    row.removed = max(filter(None, (row.removed, entry.removed)), default=None)
+    row.until = row.until and entry.until and min(row.until, entry.until)
+
+
+async def take_back(connection: HomeConnection, row: str) -> TakenBack:
+    """Restore what has the key of a row, with all versions; beside what has taken its name, as `NAME (restored)`.
+
+    Raises `NotFoundError` if nothing is left of it.
+    """
+    Selection.check_named(row)
+    contents, is_folder = await connection.contents(), row.endswith(SEPARATOR)
+    key = await contents.spelling(Selection.spellings(row))
+    is_taken = await _is_taken(contents, key) and not (is_folder and await contents.is_folder(key))
+    done = TakenBack(await _free_key(contents, key) if is_taken else key)
+    to = done.key if is_taken else None
+    async for result in restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to):
+        done.files += isinstance(result, StoredFile)
+        if isinstance(result, FailedFile):
+            done.failed, done.failure = done.failed + 1, done.failure or result.error.message
+    return done
+
+
+async def _is_taken(contents: Contents, key: str) -> bool:
+    return any([await contents.views(keys, 1) for keys in KeyRange.of_folder(key)])
+
+
+async def _free_key(contents: Contents, key: str) -> str:
+    stem, extension = splitext(key)
+    names = (f"{stem} (restored{f' {number}' * (number > 1)}){extension}" for number in count(1))
+    return await anext(name for name in names if not await _is_taken(contents, name))

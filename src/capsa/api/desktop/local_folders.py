@@ -1,0 +1,63 @@
+"""The folders of this computer, for a person to choose one."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote
+
+import platformdirs
+from msgspec import Struct
+
+from capsa.api.home.places import absolute, local, users_home
+from capsa.errors import UsageError, from_os_error
+
+_SHOWN_MAX: Final = 2000
+_LOOKED_AT_MAX: Final = 200_000
+
+
+class LocalFolder(Struct, frozen=True):
+    """A folder, the one `above` it, and the names of the `folders` in it that are not hidden; there may be `more`."""
+
+    path: str
+    above: str | None
+    folders: tuple[str, ...]
+    more: bool
+
+
+def typed_folder(text: str) -> Path:
+    """Return the path that was typed or pasted: maybe in quotes, with `~`, or as a file manager's `file://` address."""
+    if not os.path.isdir(text):  # noqa: PTH112 - it never raises
+        text = text.strip().strip("'\"“”")
+    text = unquote(text.removeprefix("file://")) if text.startswith("file:///") else text
+    if "\0" in text or not f"{text}/".startswith(("/", "~/")) or not text:
+        raise UsageError("This is not the whole path of a folder.", "It begins with / or with ~/.")
+    return absolute(local(text))
+
+
+def look_into(text: str = "~") -> LocalFolder:
+    """List a folder. This blocks; raises `CapsaError` if it cannot be read."""
+    path, names = typed_folder(text), list[str]()
+    try:
+        with os.scandir(path) as entries:
+            for entry in islice(entries, _LOOKED_AT_MAX):
+                with suppress(OSError, UnicodeError):  # `capsa.toml` could not name it
+                    if not entry.name.encode().startswith(b".") and entry.is_dir():
+                        names.append(entry.name)
+            more = next(entries, None) is not None or len(names) > _SHOWN_MAX
+    except OSError as error:
+        raise from_os_error(error, f"{path} cannot be opened") from None
+    above = str(path.parent) if path.name else None
+    return LocalFolder(str(path), above, tuple(sorted(names, key=str.casefold)[:_SHOWN_MAX]), more)
+
+
+def usual_folders() -> list[Path]:
+    """Return the user's folders for pictures and documents, by their names on this desktop, if they exist."""
+    with suppress(Exception):  # the desktop's file of names may be broken in any way
+        found = dict.fromkeys((platformdirs.user_pictures_path(), platformdirs.user_documents_path()))
+        # Desktops put the home directory in the place of one that was deleted.
+        return [path for path in found if path != users_home() and path.is_dir()]
+    return []

@@ -1,0 +1,94 @@
+"""The settings that the page shows. A change holds at once, and after the next start."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated, Final, TypeAlias
+
+from msgspec import Meta, Struct
+
+from capsa.api.desktop.passphrase import Place, offered_place, used_place
+from capsa.api.home.adjustments import adjust_node, paused_until
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.router import allow_router
+from capsa.api.home.settings import HomeSettings, read_settings, write_settings
+from capsa.api.keystore.unlock import look_at_keys
+from capsa.api.members.choices import rename_computer
+from capsa.api.members.network import ask_balance
+from capsa.core.control.adjustments import PAUSE_SECONDS_MAX
+from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
+
+Size: TypeAlias = Annotated[int, Meta(ge=0, le=SIZE_MAX)]
+_GIGABYTE: Final = 10**9
+
+
+class Preferences(Struct, frozen=True):
+    """This computer's `name`; the `capacity` for others, how much they have `used`, and what is `free` on the disk.
+
+    Sizes in bytes; `limit_upload` a second, 0 for none. With a `passphrase`, the node may open the keys from a `place`.
+    """
+
+    name: str
+    capacity: int
+    used: int
+    free: int
+    limit_upload: int
+    paused_until: datetime | None
+    passphrase: bool
+    place: Place | None
+    offered_place: Place
+
+
+class NewPreferences(Struct, frozen=True):
+    """What is to change; no copies are sent for `pause` seconds from now."""
+
+    name: str | None = None
+    capacity: Size | None = None
+    limit_upload: Size | None = None
+    pause: Annotated[int, Meta(ge=0, le=int(PAUSE_SECONDS_MAX))] | None = None
+
+
+async def read_preferences(connection: HomeConnection) -> Preferences:
+    """Return the settings; the keys may be locked."""
+    home, sealed = connection.home, (await look_at_keys(connection)).passphrase
+    settings = read_settings(home.root)
+    return Preferences(
+        (await connection.roster()).device_name(home.node) or home.name,
+        settings.capacity or 0,
+        (await ask_balance(connection)).kept_for,
+        free_space(home.root),
+        settings.limit_upload or 0,
+        await paused_until(connection),
+        sealed,
+        await asyncio.to_thread(used_place, home) if sealed else None,
+        await asyncio.to_thread(offered_place) if sealed else "file",
+    )
+
+
+async def change_preferences(connection: HomeConnection, new: NewPreferences) -> None:
+    """Change settings; only the name needs the keys. Raises `UsageError` before anything is changed."""
+    limit = new.limit_upload and check_rate_limit(new.limit_upload)
+    if new.name is not None:
+        await rename_computer(connection, new.name.strip())
+    write_settings(connection.home.root, HomeSettings(capacity=new.capacity, limit_upload=limit))
+    await adjust_node(connection, capacity=new.capacity, limit_upload=limit, pause_seconds=new.pause)
+
+
+def free_space(root: Path) -> int:
+    """Return the free bytes on the disk of a home, which need not exist yet."""
+    return shutil.disk_usage(next(path for path in (root, *root.absolute().parents) if path.exists())).free
+
+
+def suggest_capacity(free: int) -> int:
+    """Return a third of the free space, in whole gigabytes: the owner's own backups need room, too."""
+    return max(1, free // 3 // _GIGABYTE) * _GIGABYTE
+
+
+def set_up(root: Path, capacity: int | None, *, map_port: bool) -> None:
+    """Note the owner's first answers in a home whose node has not started. This blocks."""
+    write_settings(root, HomeSettings(capacity=capacity))
+    if map_port:
+        allow_router(root)

@@ -1,0 +1,47 @@
+"""Reword messages for a person without a terminal: name the place on the page, and no option of a command."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_ON_THE_PAGE: Final = {
+    r"Store files with --copies 1 or more\.": "Choose more copies under Settings.",
+    r"Ask for more \('owner_limit'[^)]*\)": "Ask for more space",
+    r"run 'capsa revoke' for one that is lost": "remove one that is lost under Network",
+    r"Run 'capsa unlock', then 'capsa doctor' to count the files\.": "Open Files to have them counted.",
+    r"Run 'capsa doctor' to count the files\.": "They are being counted.",
+    r"Run 'capsa unlock[^.]*(has ways that last|the systemd credential [\w-]+)\.": (
+        "Under Settings, let capsa open your keys."
+    ),
+    r", or run 'capsa unlock'": "",
+    r"run 'capsa unlock'": "your keys are locked; see Backups",
+    r"If that was meant, run 'capsa meant'\.[^.]*\.": "Under Backups, say whether that was meant.",
+    r"take it out of capsa\.toml": "stop its backup under Backups",
+    r"Run 'capsa status' there[^.]*\.": "Open capsa on that computer.",
+    r"Run 'capsa unpublish' first[^.]*\.": "Stop publishing it under Shared first.",
+    r"^--folder names": "This names",
+    r"Run the command again": "Try again",
+    r"; to get them: capsa get .*": "; they are under Earlier days.",
+    r": give --before and --after [^.]*\.": ", which are not run here.",
+    r" Name the place: capsa resume .*": "",
+}
+_OF_TERMINAL: Final = re.compile(r"^(See )?'capsa |(^|[ '(])(--[a-z]{2}|-[or]\b)")
+_SENTENCE_END: Final = re.compile(r"(?<=[.?]) (?=[A-Z'-])")
+
+
+def plain_advice(text: str) -> str:
+    """Return a hint as the page says it; nothing if it only helps at a terminal."""
+    return " ".join(one for one in _sentences(text) if not _OF_TERMINAL.search(one))
+
+
+def plain_message(text: str) -> str:
+    """Return the same of a message with its hint. The first sentence stays: a file's name may look like an option."""
+    first, *rest = _sentences(text)
+    return f"{first} {plain_advice(' '.join(rest))}".strip()
+
+
+def _sentences(text: str) -> list[str]:
+    for pattern, plain in _ON_THE_PAGE.items():
+        text = re.sub(pattern, plain, text)
+    return _SENTENCE_END.split(text)

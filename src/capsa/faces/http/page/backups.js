@@ -1,0 +1,83 @@
+// The folders of this computer that the node backs up by itself, and those of the owner's other computers.
+
+import { call } from "./api.js";
+import { chooseLocal } from "./chooser.js";
+import { ask, button, h, keepShowing, notifyProblem } from "./dom.js";
+import { hashOf, pastHash } from "./filerow.js";
+import { icon as draw } from "./icons.js";
+import { allowUnattended } from "./passphrase.js";
+import { jobLines, openRestore } from "./restore.js";
+import { ago, count, dayAndTime } from "./words.js";
+
+export const title = "Backups";
+export const icon = "shield";
+
+const EVERY_MS = 2000;
+
+const nameOf = (path) => path.slice(path.lastIndexOf("/") + 1);
+const doing = (work) => () => work().catch(notifyProblem).then(() => dispatchEvent(new Event("capsa:changed")));
+
+export function show(_place, main) {
+  return keepShowing(main, EVERY_MS, async () => {
+    const [toDo, { node, backups }, { restorations }] = await Promise.all([call("GET", "/to-do"), call("GET", "/status"), call("GET", "/restorations")]);
+    const here = toDo.local ? await call("GET", "/local/backups") : null;
+    const others = backups.filter(({ state }) => state === "elsewhere");
+    return h("div", { class: "column" }, h("h1", {}, title),
+      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...here.folders.map(card), adding(here)]
+        : h("p", { class: "sheet" }, "Backups are set up at the computer that has the folders. Open capsa there, from its menu."),
+      others.length > 0 && [h("h2", {}, "From your other computers"), ...others.map((one) => otherCard(one, toDo.local))]);
+  });
+}
+
+// What would keep backups from being made, or problems from being seen.
+function warnings(here, toDo, node) {
+  const active = here.folders.some(({ state }) => state !== "stopped");
+  const warning = (text, label, work) => h("div", { class: "sheet heed" }, draw("warning"), h("p", {}, text), label && button(label, doing(work)));
+  return [
+    here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was meant", () => call("POST", "/local/backups/meant")),
+    active && !here.unattended && warning("Backups stop while your keys are locked.", "Let capsa open my keys …", allowUnattended),
+    active && !toDo.starts_alone && (toDo.can_start_alone ? warning("Backups are made only while capsa runs.", "Start with this computer", () => call("POST", "/service", { node }))
+      : warning("Backups are made only while capsa runs. Open it whenever you start this computer.")),
+  ];
+}
+
+const sheet = (picture, name, ...content) => h("section", { class: "sheet card" }, draw(picture), h("div", {}, h("h2", {}, name), ...content));
+const jobCard = (job) => sheet("again", `Restore of ${job.key}`, jobLines(job));
+const lastOf = ({ last, files }) => (last ? h("span", { title: dayAndTime(last) }, `Last stored ${ago(last)}: ${count(files, "file")}.`) : "Not stored yet.");
+const waysBack = (key, local, home) => [
+  h("a", { class: "button", href: pastHash(`${key}/`), "aria-label": `Earlier days of ${key}` }, draw("clock"), "Earlier days"),
+  local && button("Restore …", doing(() => openRestore(key, { home })), { picture: "again", "aria-label": `Restore … ${key}` }),
+];
+
+function card(backup) {
+  const { key, folder: path, state } = backup;
+  const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${key}`, ...options });
+  const stop = async () => await ask(`Stop backing up ${key}?`, "What is stored stays, with its earlier days. The folder on this computer is not touched.", "Stop", { danger: true }) && call("POST", "/local/backups/stop", { path });
+  const now = { idle: `Backed up ${backup.schedule}.`, waiting: "It begins in a moment.", running: "Working on it now. You may close this page.", stopped: "The backup is stopped." }[state];
+  return sheet("folder", h("a", { href: hashOf(`${key}/`) }, key), h("p", { class: "quiet" }, path),
+    h("p", {}, lastOf(backup), ` ${now}`),
+    backup.problem !== "" && state !== "stopped" && h("p", { class: "bad" }, backup.problem),
+    h("p", { class: "note" }, backup.keeps),
+    h("p", { class: "actions" },
+      state === "stopped" ? act("Go on", () => add(path)) : act("Back up now", () => call("POST", "/local/backups/run", { key }), { picture: "upload", disabled: state !== "idle" }),
+      backup.last && waysBack(key, true, true), state !== "stopped" && act("Stop …", stop, { look: "plain" })));
+}
+
+const otherCard = (backup, local) => sheet("folder", h("a", { href: hashOf(`${backup.key}/`) }, backup.key), h("p", { class: "quiet" }, `on “${backup.computer}”`),
+  h("p", {}, lastOf(backup)), backup.problem !== "" && h("p", { class: "bad" }, "Its backup failed or is overdue. Open capsa on that computer."), backup.last && h("p", { class: "actions" }, waysBack(backup.key, local, false)));
+
+function adding({ folders, offered, keeps, notifications }) {
+  const choose = async () => {
+    const path = await chooseLocal("Back up a folder", "Back up this folder");
+    if (path) await add(path);
+  };
+  return sheet("plus", folders.length ? "Back up another folder" : "Back up a folder of this computer",
+    h("p", {}, "It is stored now and every hour, encrypted, at the others. ", notifications ? "If something stays wrong, your desktop tells you." : "This desktop shows no messages from capsa, so look here now and then."),
+    !folders.some((one) => one.keeps === keeps) && h("p", { class: "note" }, keeps),
+    h("p", { class: "actions" }, offered.map((path) => button(`Back up ${nameOf(path)}`, doing(() => add(path)), { look: "primary", title: path })),
+      button("Choose a folder …", doing(choose), { look: offered.length ? "" : "primary" })));
+}
+
+async function add(path) {
+  if ((await call("GET", "/local/backups")).unattended || await allowUnattended()) await call("POST", "/local/backups", { path });
+}

@@ -1,0 +1,28 @@
+// Restore a file or a folder to this computer's disk. The node does the work, and Backups shows how far it is.
+
+import { call } from "./api.js";
+import { chooseLocal } from "./chooser.js";
+import { askForm, choice, h } from "./dom.js";
+import { count, size } from "./words.js";
+
+// `at` is a snapshot, `when` its time in words. It can go `home` if it is backed up from this computer.
+export async function openRestore(key, { home, at = null, when = "" }) {
+  const where = !home ? "other" : await askForm(`Restore ${key}`, "Restore", (values) => values.where,
+    h("p", {}, `It comes back as it was ${when ? `on ${when}` : "at the last backup. For a file that was deleted before that, go to Earlier days"}.`),
+    choice("radio", "where", "To where it was", "Files that differ now are stored under Files first, then replaced. What you added since stays.", { value: "home", checked: true }),
+    choice("radio", "where", "Into another folder", "No file on this computer is replaced.", { value: "other" }));
+  const into = where === "other" ? await chooseLocal(`Restore ${key} into`, "Restore here") : null;
+  if (where !== "home" && !into) return;
+  await call("POST", "/local/backups/restore", { key, at, into });
+  location.hash = "#/backups/";
+}
+
+export function jobLines({ state, progress, problem, notes }) {
+  const line = {
+    waiting: () => h("p", {}, "Waiting …"),
+    running: () => h("p", {}, `${progress?.size ? `${size(progress.size)} so far` : "Comparing the files"}. You may close this page.`),
+    done: () => h("p", { class: "good" }, progress.files ? `Restored ${count(progress.files, "file")} to ${progress.folder}.` : `${progress.folder} was as in the backup already.`),
+    failed: () => h("p", { class: "bad" }, problem),
+  }[state]();
+  return [line, ...notes.map((note) => h("p", { class: "note" }, note))];
+}

@@ -1,0 +1,34 @@
+// Whether other houses reach this computer through its router, and the ways to find each other again.
+
+import { call } from "./api.js";
+import { askForm, button, field, h, notify, notifyProblem } from "./dom.js";
+
+export const ROUTER_NOTE = "One of two houses needs this. It opens one port, for members only and never for this page, and only on the router that this computer uses now.";
+
+export const routerLines = ({ map_port: wanted, state, sentence, advice }) => [
+  h("p", { class: { open: "good", failed: "warn", elsewhere: "warn" }[state] ?? "quiet" }, sentence),
+  (!wanted || advice !== "") && h("p", { class: "note" }, wanted ? advice : ROUTER_NOTE),
+].filter(Boolean);
+
+// Return the button that asks the router, and the one that stops that; each only where it makes sense.
+export function routerButtons({ map_port: wanted, state }) {
+  const turn = (label, on) => button(label, async ({ target }) => {
+    target.disabled = true;
+    await call("PUT", "/router", { map_port: on }).catch(notifyProblem);
+    target.disabled = false;
+    dispatchEvent(new Event("capsa:changed"));
+  });
+  const asking = { off: "Ask the router", failed: "Try again", elsewhere: "Use this router instead" }[state];
+  return [asking && turn(asking, true), wanted && turn("Stop asking the router", false)];
+}
+
+export const askHost = (host) => askForm("A name for this house", "Save", (values) => call("PUT", "/router", { host: values.host.trim() }),
+  h("p", {}, "If both houses get a new address in one night, they lose each other. A name that follows the address prevents that: many routers offer one, as “dynamic DNS”."),
+  field("host", "Host name", { value: host, placeholder: "home.example.net", spellcheck: "false", autofocus: true }));
+
+export const pasteCard = () => askForm("Find a member again", "Connect", async ({ card }) => {
+  const { reached } = await call("POST", "/card", { card });
+  if (!reached.length) throw new Error("No member answers at the addresses on this card. capsa keeps trying them.");
+  notify(`Connected to ${new Intl.ListFormat("en").format(reached)}.`);
+}, h("p", {}, "If a member's computer is on, but seems off here, its address may have changed. Ask for the contact card on their Network page."),
+h("label", { for: "card" }, "Their contact card"), h("textarea", { id: "card", name: "card", class: "mono", required: true, spellcheck: "false", autofocus: true }));

@@ -1,0 +1,80 @@
+// The settings of this computer, and the number of the owner's copies. Each holds at once.
+
+import { call } from "./api.js";
+import { askForm, button, empty, field, h, keepShowing, notifyProblem } from "./dom.js";
+import { follow } from "./events.js";
+import { allowUnattended, changePassphrase, removePassphrase } from "./passphrase.js";
+import { letPhoneIn } from "./phones.js";
+import { describeKey, makeKey, removeKey } from "./programs.js";
+import { askHost, routerButtons, routerLines } from "./router.js";
+import { count, dayAndTime, size } from "./words.js";
+
+export const title = "Settings";
+export const icon = "sliders";
+
+const EVERY_MS = 5000;
+const PAUSES = [1, 4, 12];
+const DECLINED = "copies declined";
+
+const act = (label, work, options) => button(label, () => Promise.resolve(work()).catch(notifyProblem).then(() => dispatchEvent(new Event("capsa:changed"))), options);
+const change = (values) => call("PATCH", "/settings", values);
+const group = (heading, ...rows) => h("section", {}, h("h2", {}, heading), h("ul", { class: "sheet settings" }, ...rows));
+const row = (name, text, ...actions) => h("li", {}, h("div", {}, h("h3", {}, name), typeof text === "string" ? h("p", { class: "quiet" }, text) : text), h("div", { class: "actions" }, ...actions));
+
+// A row with one value, which a dialog asks for and `send`s.
+const single = (name, text, about, label, attributes, send) => row(name, text, act("Change …",
+  () => askForm(name, "Save", ({ value }) => send(value.trim()), h("p", {}, about), field("value", label, { required: true, autofocus: true, ...attributes })), { "aria-label": `Change … ${name}` }));
+
+export async function show(_place, main) {
+  if (!(await call("GET", "/to-do")).local) {
+    main.append(h("h1", {}, title), empty("lock", "Only at the computer itself", "Open capsa there, from its menu, to see and change its settings.", h("a", { class: "button", href: "#/welcome/" }, "First steps")));
+    return undefined;
+  }
+  return keepShowing(main, EVERY_MS, async () => {
+    const [now, copies, router, { keys }] = await Promise.all(["/settings", "/settings/copies", "/router", "/settings/keys"].map((path) => call("GET", path)));
+    return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), computer(now),
+      group("Keys for programs", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
+        row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))));
+  });
+}
+
+const space = ({ capacity, used, free }, { copies, holders, suggested }) => group("Space and copies",
+  single("Space for the others", `Up to ${size(capacity)}; they use ${used ? size(used) : "none yet"}.`,
+    `This disk has ${size(free)} free. Give about as much as you store yourself, for each of your copies. If you give less than is used, nothing is deleted before it is safe elsewhere.`,
+    "Gigabytes", { type: "number", min: 0, step: "any", value: Number((capacity / 1e9).toPrecision(4)) }, (value) => change({ capacity: Math.round(value * 1e9) })),
+  single("Copies of your files", `On ${count(copies, "other computer")}, besides this one.${suggested > copies ? ` ${suggested} would be safer.` : ""}`,
+    `${count(holders, "other computer offers", "other computers offer")} space. More copies are also made of all that you have stored. A lower number deletes none.`,
+    "Other computers", { type: "number", min: 1, max: 64, value: Math.max(suggested, 1) }, (value) => call("PUT", "/settings/copies", { copies: Number(value) })));
+
+const line = ({ limit_upload: limit, paused_until: paused }, router) => group("Internet",
+  single("Upload limit", limit ? `${Number((limit * 8e-6).toPrecision(3))} Mbit/s` : "None.", "A limit leaves room for calls and films. Leave it empty for none.",
+    "Megabits a second", { type: "number", min: 0, step: "any", required: false, value: limit ? Number((limit * 8e-6).toPrecision(3)) : "" }, (value) => change({ limit_upload: Math.round(value * 125000) })),
+  paused ? row("Pause", h("p", { class: "warn" }, `No copies are sent until ${dayAndTime(paused)}.`), act("Go on now", () => change({ pause: 0 })))
+    : row("Pause", "Send no copies for a while.", PAUSES.map((hours) => act(count(hours, "hour"), () => change({ pause: hours * 3600 }), { "aria-label": `Pause for ${count(hours, "hour")}` }))),
+  row("Router", routerLines(router), routerButtons(router)),
+  row("Host name", router.host || "None. With one, the others always find this house.", act("Change …", () => askHost(router.host), { "aria-label": "Change … Host name" })));
+
+const computer = ({ name, passphrase, place }) => group("This computer",
+  single("Name", name, "All members see it.", "Name of this computer", { value: name, maxlength: 64 }, (value) => change({ name: value })),
+  passphrase ? row("Passphrase", "It protects your keys on this disk.", act("Remove …", removePassphrase, { look: "plain", "aria-label": "Remove … Passphrase" }), act("Change …", () => changePassphrase(true), { "aria-label": "Change … Passphrase" }))
+    : row("Passphrase", "None: anyone who can read this disk can read your files.", act("Set one …", () => changePassphrase(false))),
+  passphrase && (place ? row("Keys for backups", `capsa opens them by itself, from ${place === "file" ? "a file" : "the keychain"}.`, act("Do not allow", () => call("DELETE", "/settings/unattended")))
+    : row("Keys for backups", "Backups stop while your keys are locked.", act("Let capsa open them …", allowUnattended))),
+  row("Phone", "Open this page on a phone in the house.", act("Let a phone in", letPhoneIn)),
+  row("First steps", "Your recovery words, and starting with this computer.", h("a", { class: "button", href: "#/welcome/", "aria-label": "Open the first steps" }, "Open")));
+
+// Suggest more copies in `place` whenever more computers could keep them, until the person answers.
+export function suggestCopies(place) {
+  let shown = 0;
+  async function look() {
+    const { copies, suggested, holders } = await call("GET", "/settings/copies").catch(() => ({}));
+    const better = suggested > Math.max(copies, Number(localStorage.getItem(DECLINED))) ? suggested : 0;
+    if (better === shown) return;
+    shown = better;
+    place.replaceChildren(!better ? "" : h("div", { class: "sheet actions" }, `${count(holders, "other computer")} can keep your files now. You use ${copies || "none"} for each file.`,
+      h("div", { class: "actions" }, act("No, thanks", () => localStorage.setItem(DECLINED, better), { look: "plain" }),
+        act(`Use ${better}`, () => call("PUT", "/settings/copies", { copies: better }), { look: "primary" }))));
+  }
+  addEventListener("capsa:changed", look);
+  follow("/events", ["node"], look, look);
+}

@@ -1,0 +1,94 @@
+"""Routes that back up and restore folders of this computer. They name its paths, so they are `local`."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.desktop.backups import LocalBackups, add_backup, back_up_soon, list_local_backups
+from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
+from capsa.core.text.advice import plain_message
+from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.restorations import RestoreJob
+from capsa.faces.http.routes.recovery import Folder, restorations_of
+
+_BACKUPS: Final = "/api/v1/local/backups"
+
+routes = Routes()
+
+
+class LocalPath(Struct, frozen=True):
+    """A folder of this computer, from the root or from `~`."""
+
+    path: str
+
+
+class Restoring(Struct, frozen=True):
+    """A file or folder, as it was `at` a time or in its last backup; `into` a folder, or else to where it came from.
+
+    There, files that differ are stored first, and then replaced; elsewhere they stay. Nothing is deleted.
+    """
+
+    key: str
+    at: str | None = None
+    into: str | None = None
+
+
+class Relocating(Struct, frozen=True):
+    """A paused backup, and the folder `into` which it is restored, and from then on backed up."""
+
+    key: str
+    into: str
+
+
+@routes.add("GET", "/api/v1/local/folders", local=True)
+async def get_local_folder(call: Call, query: LocalPath) -> LocalFolder:
+    """List a folder of this computer."""
+    return await asyncio.to_thread(look_into, query.path)
+
+
+@routes.add("GET", _BACKUPS, local=True)
+async def get_local_backups(call: Call) -> LocalBackups:
+    """List this computer's backups."""
+    found = await list_local_backups(await call.connection(keys=False))
+    return replace(found, folders=tuple(replace(one, problem=plain_message(one.problem)) for one in found.folders))
+
+
+@routes.add("POST", _BACKUPS, status=201, local=True)
+async def begin_backup(call: Call, body: LocalPath) -> Folder:
+    """Back up a folder from now on."""
+    return Folder(await add_backup(await call.connection(), body.path))
+
+
+@routes.add("POST", f"{_BACKUPS}/run", status=202, local=True)
+async def run_backup(call: Call, body: Folder) -> None:
+    """Back it up within seconds."""
+    back_up_soon(call.root, body.key)
+
+
+@routes.add("POST", f"{_BACKUPS}/stop", local=True)
+async def stop_backup(call: Call, body: LocalPath) -> None:
+    """Stop backing it up; what is stored stays."""
+    await call.client.stop_backup(typed_folder(body.path))
+
+
+@routes.add("POST", f"{_BACKUPS}/meant", local=True)
+async def confirm_changes(call: Call) -> None:
+    """Say that the removals and changes so far were meant."""
+    await call.client.meant()
+
+
+@routes.add("POST", f"{_BACKUPS}/restore", status=202, local=True)
+async def restore_to_disk(call: Call, body: Restoring) -> RestoreJob:
+    """Restore a file or a folder to this computer."""
+    await call.connection()  # locked keys are to be answered with 423, not with a job that fails
+    return restorations_of(call).restore(body.key, body.at, None if body.into is None else typed_folder(body.into))
+
+
+@routes.add("POST", f"{_BACKUPS}/relocate", status=202, local=True)
+async def relocate_backup(call: Call, body: Relocating) -> RestoreJob:
+    """Restore a paused folder to another place, then resume its backup."""
+    return await restorations_of(call).begin(body.key, typed_folder(body.into))
