@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from capsa.api.drill.scheduler import drill_when_due
 from capsa.api.health.event_log import logged_life
+from capsa.api.health.notifications import notify_when_due
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
@@ -138,7 +139,7 @@ async def run_home(
     home = Home.open(root)
     workers = ThreadWorkers()
     supervisor = Supervisor(home, settings, workers, SystemClock())
-    beside = (*beside, supervisor.run)
+    beside = (*beside, supervisor.run, lambda: notify_when_due(root, settings))
     if settings.on_problem:
         from capsa.api.health.alarms import Alarms
 

@@ -1,4 +1,4 @@
-"""Run the owner's command when something is wrong for long, and when it is over."""
+"""Run the owner's command, or show a notification, when something is wrong for long, and when it is over."""
 
 from __future__ import annotations
 
@@ -6,19 +6,21 @@ import asyncio
 import logging
 import os
 import signal
+import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Final
 
 import msgspec
 
+from capsa.api.health.notifications import notification
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import watch_node
 from capsa.api.keystore.unlock import VARIABLE
-from capsa.api.runtime import SystemClock
-from capsa.api.schedule.status import read_troubles, write_troubles
+from capsa.api.runtime import SystemClock, ThreadWorkers
+from capsa.api.schedule.status import TROUBLES_FILE, read_troubles, write_troubles
 from capsa.core.health.alarms import Alarm, Problem, judge, unheard
 from capsa.core.health.verdict import Verdict
 from capsa.core.text.times import rfc3339
@@ -34,6 +36,9 @@ _log = logging.getLogger(__name__)
 class Alarms:
     """Looks at a running node now and then, and tells its owner through a command."""
 
+    _name = "on_problem"
+    _file = TROUBLES_FILE
+
     def __init__(self, root: Path, command: Sequence[str], workers: Workers, *, command_s: float = COMMAND_S) -> None:
         """Prepare it; the command is ended after `command_s` seconds."""
         self._root = root
@@ -41,7 +46,7 @@ class Alarms:
         self._workers = workers
         self._command_s = command_s
         self._clock = SystemClock()
-        self._troubles = read_troubles(root)
+        self._troubles = read_troubles(root, self._file)
 
     async def run(self) -> None:
         """Look until cancelled. If a look fails, the node goes on, and the next one follows."""
@@ -49,16 +54,19 @@ class Alarms:
         before = loop.time()
         while True:
             try:
-                async with watch_node(self._root) as connection:
-                    verdict = (await assess(connection, None)).verdict
-                now = loop.time()
-                await self.look(verdict.problems, now - before, verdict)
+                await self.ask_node((now := loop.time()) - before)
                 before = now
             except CapsaError as error:
                 _log.info("the node did not say how it is: %s", error.message)
             except Exception:  # noqa: BLE001 - the files of others matter more
                 _log.exception("problems could not be told")
             await asyncio.sleep(LOOK_S)
+
+    async def ask_node(self, passed_s: float) -> None:
+        """Ask the node how it is, and `look` at that."""
+        async with watch_node(self._root) as connection:
+            verdict = (await assess(connection, None)).verdict
+        await self.look(verdict.problems, passed_s, verdict)
 
     async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
         """Note what is wrong, after the node ran for so many seconds, and run the command for what is to be told."""
@@ -69,7 +77,10 @@ class Alarms:
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
                 self._troubles[alarm.problem] = unheard(trouble, alarm)
         if alarms or self._troubles != before:
-            await self._workers.run(Lane.DISK, write_troubles, self._root, dict(self._troubles))
+            await self._workers.run(Lane.DISK, write_troubles, self._root, dict(self._troubles), self._file)
+
+    def _words(self, alarm: Alarm) -> Sequence[str]:
+        return self._command
 
     async def _tell(self, alarm: Alarm, verdict: Verdict | None) -> bool:
         """Run the command; return whether it succeeded."""
@@ -86,16 +97,16 @@ class Alarms:
         environment = {**inherited, **{f"CAPSA_{name.upper()}": value for name, value in facts.items()}}
         try:
             process = await asyncio.create_subprocess_exec(
-                *self._command, stdin=PIPE, stdout=DEVNULL, env=environment, start_new_session=True
+                *self._words(alarm), stdin=PIPE, stdout=DEVNULL, env=environment, start_new_session=True
             )
         except OSError as error:
-            _log.warning("on_problem cannot be run: %s: %s", self._command[0], error.strerror)
+            _log.warning("%s cannot be run: %s: %s", self._name, self._command[0], error.strerror)
             return False
         try:
             async with asyncio.timeout(self._command_s):
                 await process.communicate(msgspec.json.encode(facts) + b"\n")
         except TimeoutError:
-            _log.warning("on_problem took longer than %g seconds, and was ended", self._command_s)
+            _log.warning("%s took longer than %g seconds, and was ended", self._name, self._command_s)
             return False
         finally:
             # After success, what it started may go on: `mail` leaves the delivery to a process in the background.
@@ -104,5 +115,26 @@ class Alarms:
                     os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
         if process.returncode:
-            _log.warning("on_problem failed with exit code %d", process.returncode)
+            _log.warning("%s failed with exit code %d", self._name, process.returncode)
         return not process.returncode
+
+
+class DesktopAlarms(Alarms):
+    """Tells through the program that shows notifications, whatever `on_problem` was told."""
+
+    _name = "the desktop's notification"
+    _file = "notified.json"
+
+    def _words(self, alarm: Alarm) -> Sequence[str]:
+        return notification(self._command[0], alarm)
+
+
+def main() -> None:
+    """Look once, as `capsa.api.health.notifications` orders on stdin."""
+    root, program, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str, float])
+    with closing(ThreadWorkers()) as workers, suppress(CapsaError):  # the node has ended
+        asyncio.run(DesktopAlarms(Path(os.fsdecode(root)), [program], workers).ask_node(passed_s))
+
+
+if __name__ == "__main__":
+    main()

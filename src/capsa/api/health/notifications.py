@@ -2,25 +2,56 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
+import os
 import shutil
 import sys
-from html import escape
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from capsa.api.home.settings import HomeSettings
+from capsa.api.schedule.processes import end_process, read_result, start_python
 from capsa.api.web.endpoint import was_opened_here
 from capsa.core.health.alarms import Alarm, AlarmEvent
 from capsa.core.text.advice import plain_message
+from capsa.errors import CapsaError
 
+LOOK_S: Final = 900.0
+_log = logging.getLogger(__name__)
+_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\\": "\\\\"})
+"""Desktops read markup in the text, and `notify-send` reads backslashes."""
 _LENGTH_MAX: Final = 400
 _SCRIPT: Final = "on run argv\ndisplay notification (item 2 of argv) with title (item 1 of argv)\nend run"
 
 
 def notifier_of(root: Path, settings: HomeSettings) -> str | None:
     """Return the program that shows notifications, if they are wanted: by default, once `capsa web` was used."""
-    is_wanted = was_opened_here(root) if getattr(settings, "notify", None) is None else settings.notify
+    is_wanted = was_opened_here(root) if settings.notify is None else settings.notify
     return shutil.which("osascript" if sys.platform == "darwin" else "notify-send") if is_wanted else None
+
+
+async def notify_when_due(root: Path, settings: HomeSettings) -> None:
+    """Look for problems beside a running node until cancelled."""
+    while True:
+        await asyncio.sleep(LOOK_S)
+        try:
+            if program := notifier_of(root, settings):
+                await look_in_process(root, program, LOOK_S)
+        except (CapsaError, TimeoutError) as error:
+            _log.warning("problems could not be shown on the desktop: %r", error)
+
+
+async def look_in_process(root: Path, program: str, passed_s: float) -> None:
+    """Look once, in a process of its own: the verdict reads the catalog, and an idle node is to stay small."""
+    order = msgspec.json.encode((os.fsencode(root), program, passed_s))
+    process = await start_python(order, "-m", "capsa.api.health.alarms")
+    try:
+        await read_result(process, LOOK_S)
+    finally:
+        await end_process(process)
 
 
 def notification(program: str, alarm: Alarm) -> list[str]:
@@ -29,6 +60,5 @@ def notification(program: str, alarm: Alarm) -> list[str]:
     title = "capsa: this problem is over" if is_over else "Open capsa: your files need you"
     if Path(program).name == "osascript":
         return [program, "-e", _SCRIPT, title, text]
-    body = escape(text, quote=False).replace("\\", "\\\\")  # desktops read markup, and notify-send escapes
     urgency = "low" if is_over else "critical"
-    return [program, "--app-name=capsa", "--icon=capsa", f"--urgency={urgency}", "--", title, body]
+    return [program, "--app-name=capsa", "--icon=capsa", f"--urgency={urgency}", "--", title, text.translate(_ESCAPES)]

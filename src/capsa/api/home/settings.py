@@ -133,6 +133,7 @@ ABOUT: Final = {
         '"/etc/capsa/ca.pem"',
     ),
     "on_problem": ("command that is run when something is wrong, and when it is over", '["/home/ann/bin/tell-me"]'),
+    "notify": ("whether problems are shown on the desktop; by default once 'capsa web' was used", "false"),
     "passphrase_file": ("file with the passphrase, for scheduled backups and drills", '"/media/key/passphrase"'),
     "drill": ("most data of your files that the monthly drill fetches from others; 0 means no drill", '"200MB"'),
     "keep": (
@@ -193,6 +194,7 @@ class HomeSettings(Struct, frozen=True):
     dav: str | None = None
     map_port: bool | None = None
     public_host: str | None = None
+    notify: bool | None = None
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -399,8 +401,8 @@ class _Setting(Struct, frozen=True):
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,
-            "lan": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
-            "map_port": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
+            "lan": self._switch,
+            "map_port": self._switch,
             "public_host": self._public_host,
             "http": lambda: check_http(self._text(), f"http in {path}:"),
             "s3": lambda: check_http(self._text(), f"s3 in {path}:", S3_PORT),
@@ -414,6 +416,7 @@ class _Setting(Struct, frozen=True):
             "tls_key": self._file,
             "tls_authorities": self._file,
             "on_problem": lambda: parse_command(value, path),
+            "notify": self._switch,
             "drill": self._drill,
             "passphrase_file": lambda: "" if value == "" else self._file(),
             "keep": lambda: parse_folders(value, path),
@@ -429,6 +432,9 @@ class _Setting(Struct, frozen=True):
         if not valid:
             raise self._error(f"{problem}.")
         return self.value
+
+    def _switch(self) -> object:
+        return self._expect(isinstance(self.value, bool), "is neither true nor false")
 
     def _packs(self) -> object:
         if isinstance(self.value, bool):

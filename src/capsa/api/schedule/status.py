@@ -3,7 +3,7 @@
 kept.json       the last runs of the folders that `capsa.toml` names
 settings.json   the record of these folders that this computer stored in the network last
 backups.json    the folders of the owner's other computers, as they were when the keys were open last
-problems.json   what is wrong, and whether `on_problem` was told
+problems.json   what is wrong, and whether `on_problem` was told; notified.json has the same for the desktop
 requests/       an empty file for each folder that the owner wants backed up now
 watches/        a file for each running `put --watch`, locked for as long as it runs
 """
@@ -76,14 +76,14 @@ def write_records(root: Path, records: KeptRecords) -> None:
     _write(root / RECORDS_FILE, records)
 
 
-def read_troubles(root: Path) -> dict[Problem, Trouble]:
+def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, Trouble]:
     """Return the problems that were seen before; none if the file is missing or damaged."""
-    return _read(root / TROUBLES_FILE, dict[Problem, Trouble]) or {}
+    return _read(root / name, dict[Problem, Trouble]) or {}
 
 
-def write_troubles(root: Path, troubles: Mapping[Problem, Trouble]) -> None:
+def write_troubles(root: Path, troubles: Mapping[Problem, Trouble], name: str = TROUBLES_FILE) -> None:
     """Save problems, as `write_records`."""
-    _write(root / TROUBLES_FILE, troubles)
+    _write(root / name, troubles)
 
 
 def _read(path: Path, kind: type[T]) -> T | None:
