@@ -48,6 +48,8 @@ if TYPE_CHECKING:
     from capsa.api.health.status import JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
     from capsa.api.health.verdict import Health
     from capsa.api.home.create import create_home, join
+    from capsa.api.home.router import Router
+    from capsa.api.members.choices import CopyPolicy
     from capsa.api.members.network import Absence
     from capsa.api.members.replacement import Computer, Replacement
     from capsa.api.members.revoke import Revocation
@@ -117,6 +119,7 @@ __all__ = [
     "Computer",
     "CopiedFile",
     "Copies",
+    "CopyPolicy",
     "Departure",
     "DiskUsage",
     "Drill",
@@ -167,6 +170,7 @@ __all__ = [
     "Resumption",
     "Revocation",
     "Rotation",
+    "Router",
     "Safety",
     "SkippedFile",
     "SlowedMember",

@@ -21,6 +21,7 @@ from capsa.api.keystore.held import HeldKeys, Opening
 from capsa.api.keystore.kit import make_kit
 from capsa.api.keystore.unlock import Passphrase, are_lent, look_at_keys, stop_keeping, unlock_home, unlock_with
 from capsa.api.members import network
+from capsa.api.members.choices import CopyPolicy, ask_copy_policy, set_copies
 from capsa.api.members.network import Absence, announce_absence
 from capsa.api.members.replacement import Computer, Replacement, list_replaceable, replace_computer
 from capsa.api.members.revoke import Revocation, RevokeArguments, revoke
@@ -171,6 +172,15 @@ class OpenHome:
         await list_backups(connection)  # so that `status` knows the paused ones, also with locked keys
         return replacement
 
+    async def copies(self, number: int | None = None) -> CopyPolicy:
+        """Return on how many other computers files are kept; with a `number`, change that, for stored ones too."""
+        if number is None:
+            return await ask_copy_policy(self._open)
+        policy = await set_copies(await self._unlocked(), number)
+        if self._held is not None:
+            await self._held.refresh()
+        return policy
+
     async def balance(self) -> Balance:
         """Return how much this computer keeps for other owners, and they for it."""
         return await network.ask_balance(self._open)
@@ -226,3 +236,8 @@ class OpenHome:
     async def invite(self, *, expires: str = "48h") -> Invitation:
         """Make an invite for one person, which is good for that long."""
         return (await network.make_invite(await self._unlocked(), parse_duration(expires)))[0]
+
+
+async def connection_of(home: OpenHome, *, keys: bool) -> HomeConnection:
+    """Return what the functions of `capsa.api` take, for capsa's own faces; `LockedError` if the `keys` are locked."""
+    return await home._unlocked() if keys else home._open

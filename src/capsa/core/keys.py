@@ -82,6 +82,8 @@ class Label(StrEnum):
     SIGN_TAKEOVER = "capsa/1 sign takeover"
     SIGN_CONFIRMATION = "capsa/1 sign confirmation"
     SIGN_REPLACEMENT = "capsa/1 sign replacement"
+    SIGN_COPIES = "capsa/1 sign copies"
+    SIGN_RENAMING = "capsa/1 sign renaming"
     SIGN_SECRET = "capsa/1 sign secret"
     SIGN_RECORD = "capsa/1 sign record"
     SIGN_CLAIM = "capsa/1 sign claim"

@@ -192,7 +192,7 @@ class Gossiper(Component):
             zone=self._config.zone,
             full=full,
             incarnation=incarnation,
-            name=self._config.name,
+            name=self._members.own_name,
         )
         if away_until:
             values = AwayRecord(**asdict(values), away_until=away_until)

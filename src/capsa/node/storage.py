@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 
 from capsa.core.claims import ClaimPart
+from capsa.core.ids import Buffer
+from capsa.core.members.choices import CopyRule
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
 from capsa.node.state.pieces import PieceTable
@@ -28,6 +30,8 @@ class Storage:
         self._config = config
         self.capacity = config.capacity
         """Most bytes kept for other owners; see `resize`."""
+        self.copy_rule: Callable[[bytes], CopyRule] = lambda owner: CopyRule()
+        """Returns an owner's rule, once the members are known."""
         self.state = state
         self.pieces = PieceTable(disk)
         self.segments = segments
@@ -94,9 +98,14 @@ class Storage:
             if known:
                 await workers.run(Lane.DISK, self.state.set_value, REFILLING, EMPTIED)
 
+    def parse_part(self, signed: Buffer) -> ClaimPart:
+        """Return a claim part with the copies that its owner wants now; raises as `ClaimPart.parse`."""
+        part = ClaimPart.parse(signed, self._config.network)
+        return self.copy_rule(part.owner).apply(part)
+
     async def load_part(self, digest: bytes) -> ClaimPart:
         """Return a claim part of this store; `IntegrityError` if it is damaged, `NotFoundError` if it is not here."""
-        return ClaimPart.parse(await self.store.part(digest), self._config.network)
+        return self.parse_part(await self.store.part(digest))
 
     async def readable_part(self, digest: bytes) -> ClaimPart | None:
         """Return a claim part, or None: all its claims were released, or it is lost until a refill fetches it."""

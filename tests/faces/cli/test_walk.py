@@ -367,6 +367,8 @@ def walk_the_network(walk: Walk) -> None:
     walk("ben", "succession", "--take-over", "--yes", code=7)
     has(walk("ann", "status")[0], "node owner network blocks bytes peers underreplicated reachable health as_of")
     has(walk("ann", "balance")[0], "kept_for kept_by owners")
+    copies = walk("ben", "copies")[0]["copies"]
+    assert walk("ben", "copies", str(copies))[0]["copies"] == copies
     assert walk("ben", "away", "--until", "3w")[0]["until"]
     assert walk("ben", "away", "--back")[0]["until"] is None
     has(walk("ben", "evict", "Ann")[0], "owners")

@@ -16,7 +16,9 @@ from capsa.core.ids import ID_SIZE, Buffer, NetworkId
 from capsa.core.keys import SigningKey
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import (
+    CopyChoice,
     NodeRecord,
+    Renaming,
     Replacement,
     read_statement,
     record,
@@ -36,7 +38,7 @@ GENUINE: Final = [
 ]
 _KINDS: Final = (
     *("grant", "admission", "revocation", "certificate", "features"),
-    *("naming", "takeover", "confirmation", "replacement", "oath"),
+    *("naming", "takeover", "confirmation", "replacement", "oath", "copies", "renaming"),
 )
 _SIGNERS: Final[list[SigningKey]] = [
     CAST.key("olga"),
@@ -86,8 +88,14 @@ def _statements() -> list[bytes]:
         kind = _KINDS.index(signed.kind)
         seeds += [bytes([kind + len(_KINDS) * signer]) + signed.body for signer in range(len(_SIGNERS))]
         seeds += [bytes([kind]) + body for body in odd_fields(signed.body)]
-    replaced = encode(Replacement(CAST.node("ben"), CAST.node("anna"), 1))
-    return seeds + [bytes([_KINDS.index("replacement")]) + body for body in (replaced, *odd_fields(replaced))]
+    later = {
+        "replacement": encode(Replacement(CAST.node("ben"), CAST.node("anna"), 1)),
+        "copies": encode(CopyChoice(2, 1)),
+        "renaming": encode(Renaming(CAST.node("anna"), "attic", 1)),
+    }
+    return seeds + [
+        bytes([_KINDS.index(kind)]) + body for kind, good in later.items() for body in (good, *odd_fields(good))
+    ]
 
 
 def _record(data: bytes) -> None:

@@ -24,6 +24,7 @@ from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import make_sources
+from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.places import note_place
@@ -281,7 +282,7 @@ class _Run:
             return
         if not order.meant and (order.by_hand or rule.mirror):
             await snapshot.check_not_emptied()  # it may have been deleted while it was read
-        if not order.by_hand and (tally.differs or done.stored):
+        if not order.by_hand and (tally.differs or done.stored) and not await paused_until(connection):
             await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()

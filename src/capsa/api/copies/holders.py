@@ -88,6 +88,8 @@ async def find_holders(connection: HomeConnection, key: str, version: str | None
     """Return the holders that `prove_file` finds."""
     proof = await prove_file(connection, spellings(key), version)
     # A node that does not listen is not among its own peers.
-    proven = [replace(one, name=connection.home.name or one.name) if one.here else one for one in proof.proven]
+    home = connection.home
+    name = (await connection.roster()).new_name(home.owner, home.node) or home.name
+    proven = [replace(one, name=name or one.name) if one.here else one for one in proof.proven]
     proven.sort(key=lambda one: (not one.here, -(one.blocks or 0), one.name))
     return Holders(proof.copies.version.key, proof.blocks, (*proven, *proof.silent))

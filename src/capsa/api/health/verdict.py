@@ -15,6 +15,7 @@ from msgspec import Struct
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups, check_other_backups
+from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
@@ -137,7 +138,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     findings += watch.findings() if (watch := read_watch(home.root)) else []
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
-    facts = FileFacts(status, summary, home.owner, silent, locked)
+    facts = FileFacts(status, summary, home.owner, silent, locked, await paused_until(connection))
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), moment(now).astimezone())
     return Assessment(verdict, facts, keys, moment_if(drills.passed))
 

@@ -81,7 +81,7 @@ class HomeConnection:
 
     def owner(self) -> Owner:
         """Return the owner whose catalog this home writes."""
-        return Owner(self.keys, self.home.network, self.home.node, self.facts.copies)
+        return Owner(self.keys, self.home.network, self.home.node, self.facts.copies, self.facts.raised_by)
 
     async def contents(self) -> CurrentContents:
         """Read the catalog as it is now."""

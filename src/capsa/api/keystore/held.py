@@ -16,11 +16,13 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import SETTINGS_FILE
 from capsa.api.keystore.unlock import ask_how_long
 from capsa.client.batches import SharedAnswer
+from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
 from capsa.runtime import loop_time
 
 _IDLE_SECONDS: Final = 5.0
 """After which lent keys are dropped: the owner may lock them at any moment."""
+_FACTS_SECONDS: Final = 5.0
 
 
 class Opening(Struct, frozen=True):
@@ -42,6 +44,7 @@ class HeldKeys:
         self._held: HomeConnection | None = None
         self._lent = False
         self._until = inf
+        self._asked_at = -inf
         self._stamps: dict[str, object] = {}
         """Of the files whose change ends the keys: the keystore, and the settings that name a passphrase file."""
         self._timer: asyncio.TimerHandle | None = None
@@ -55,7 +58,18 @@ class HeldKeys:
         self._held = self._timer = None
         self._locked.catalog.clear()
 
+    async def refresh(self) -> None:
+        """Learn the owner's number of copies again: it may change while a program runs."""
+        facts, known = await self._locked.link.ask(Greet(), Greeted), self._locked.facts
+        self._asked_at = loop_time()
+        if (facts.copies, facts.raised_by) != (known.copies, known.raised_by):
+            self._locked = replace(self._locked, facts=facts)
+            self._held = self._held and replace(self._held, facts=facts)
+            self._locked.catalog.clear()
+
     async def _find(self) -> HomeConnection:
+        if loop_time() > self._asked_at + _FACTS_SECONDS:
+            await self.refresh()
         if (held := self._held) is not None:
             has_changed = any(_stamp_of(file) != stamp for file, stamp in self._stamps.items())
             if has_changed or (self._lent and not await ask_how_long(held.link)):

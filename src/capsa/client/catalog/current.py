@@ -26,6 +26,7 @@ from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevic
 from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
+from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
@@ -50,7 +51,13 @@ class Owner(Struct, frozen=True):
     network: NetworkId
     device: NodeId
     copies: int
-    """The network's default, which applies to catalog pages whatever the options of a put are."""
+    """The owner's usual number, which applies to catalog pages whatever the options of a put are."""
+    raised_by: int = 0
+    """Claims with up to so many fewer get the usual number from the nodes (`capsa.core.members.choices`)."""
+
+    def copies_of(self, claimed: int) -> int:
+        """Return how many copies the nodes make for a claim."""
+        return CopyRule(self.copies, self.copies - self.raised_by).wanted(claimed)
 
 
 class CurrentContents(Contents):

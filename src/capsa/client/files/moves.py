@@ -339,6 +339,7 @@ class Mover:
         waiting: list[tuple[_Carried, ClaimItem]] = []
         number = blocks = 0
         for one, copies in zip(carried, known, strict=True):
+            one.new = replace(one.new, copies=self._owner.copies_of(one.new.copies))
             one.durable = Redundancy(one.new.copies).wanted
             one.elsewhere = copies.offloaded if copies.wanted else await self._lacks_chunks(route, one)
             async for item in self._items(route, one):
@@ -455,7 +456,7 @@ class Mover:
             if (one := successors.get(version.claim)) is None:
                 ended.append(version.claim)
             else:  # nodes that are off keep their copies under the old claim, until the new one has all of its own
-                complete = one.durable > version.copies
+                complete = one.durable > one.new.copies
                 (superseded if complete else retired).append(Replaced(version.claim, one.new.claim))
         return await transaction.publish(entries, ended=ended, superseded=superseded, retired=retired)
 

@@ -16,10 +16,8 @@ from blake3 import blake3
 from msgspec import Struct, field
 
 from capsa.client.gets.blocks import LastingBlocks, ManyBlocks
-from capsa.client.gets.reader import FileReader
-from capsa.client.gets.reader import _check_digest as check_digest
-from capsa.client.gets.restore import _check_root as check_root
-from capsa.client.gets.restore import _pack_by_pack as pack_by_pack
+from capsa.client.gets.reader import FileReader, check_digest
+from capsa.client.gets.restore import check_root, pack_by_pack
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import unspell
 from capsa.core.files.pages import Kind, Root

@@ -70,7 +70,7 @@ class FileReader:
             return root
         pack = await self._blocks.fetch(entry.id, entry.pack_size)
         content = open_packed_chunk(entry, *cut_out(pack, entry.offset, entry.stored))
-        _check_digest(root, blake3(content))
+        check_digest(root, blake3(content))
         return replace(root, inline=content, entries=())
 
     async def read(
@@ -287,10 +287,11 @@ class _Sink:
 
     def finish(self) -> None:
         if self._digest is not None:
-            _check_digest(self._root, self._digest)
+            check_digest(self._root, self._digest)
 
 
-def _check_digest(root: Root, digest: blake3) -> None:
+def check_digest(root: Root, digest: blake3) -> None:
+    """Raise `IntegrityError` unless this is the digest of all bytes of a file."""
     if digest.digest() != root.digest:
         raise IntegrityError("The file does not match its digest.", "Ask the person who gave you the cap.")
 

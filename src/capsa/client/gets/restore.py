@@ -150,7 +150,7 @@ async def selected(contents: Contents, selection: Selection) -> AsyncIterator[Ve
         yield version
 
 
-async def _pack_by_pack(
+async def pack_by_pack(
     versions: AsyncIterator[VersionEntry], following: dict[BlockId, BlockId]
 ) -> AsyncIterator[VersionEntry]:
     """Yield versions so that those of one pack come together: after many nights, neighbours lie in many packs.
@@ -260,7 +260,7 @@ class Restorer:
 
         for found in (first_pass(), later_pass(Kind.LINK), later_pass(Kind.FOLDER)):
             async with asyncio.TaskGroup() as files:
-                async for some in abatched(_pack_by_pack(found, self._following), _LOOK_AT_ONCE):
+                async for some in abatched(pack_by_pack(found, self._following), _LOOK_AT_ONCE):
                     await self._begin(some, files)
         async for some in abatched(later_pass(None), _LOOK_AT_ONCE):  # last, since new files change a folder's time
             await self._finish_folders(some)
@@ -395,7 +395,7 @@ class Restorer:
         root = None
         if there is not Existence.SAME or (order.renews and outfit.attributes is None):
             root = await self._reader.open(version.cap, block)
-            _check_root(root, version)
+            check_root(root, version)
             outfit.mode = root.mode
             if version.kind is Kind.LINK and not order.all_links:
                 check_link(place, root.link_target)
@@ -459,7 +459,8 @@ def _keep(place: RestorePath, spare: str, outfit: Outfit, tree: TargetTree, *, p
     return False
 
 
-def _check_root(root: Root, version: VersionEntry) -> None:
+def check_root(root: Root, version: VersionEntry) -> None:
+    """Raise `IntegrityError` unless a root page is what the catalog says of it."""
     same = (root.kind, root.size) == (version.kind, version.size)
     if not same or (root.kind is Kind.FILE and root.digest != version.digest):
         raise IntegrityError("The catalog and the stored file contradict each other.", "Put the file again.")

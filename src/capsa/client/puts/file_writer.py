@@ -143,7 +143,7 @@ class Files:
             unchanged = [
                 status.version
                 for status in statuses
-                if status.version and _is_kept(status, wanted) and not _has_new_metadata(status, options)
+                if status.version and _is_kept(status, wanted, self._owner) and not _has_new_metadata(status, options)
             ]
             other = {status.job.key for status in statuses if _looks_different(status)}
             await self._store_attributes(statuses, options)
@@ -236,7 +236,9 @@ class Files:
             status
             for status in statuses
             if _refusal(status, options) is None
-            and (_is_packed(status) if _has_new_metadata(status, options) else not _is_kept(status, wanted))
+            and (
+                _is_packed(status) if _has_new_metadata(status, options) else not _is_kept(status, wanted, self._owner)
+            )
         ]
         return await self._with_policies(sent, options)
 
@@ -448,12 +450,12 @@ def _has_new_metadata(status: FileStatus, options: PutOptions) -> bool:
     return renews and status.metadata is not None and _is_same(status) and not status.not_private
 
 
-def _is_kept(status: FileStatus, wanted: StoragePolicy) -> bool:
+def _is_kept(status: FileStatus, wanted: StoragePolicy, owner: Owner) -> bool:
     """Whether its key has these bytes with at least as many copies, for as long, and as private."""
     version = status.version
     if version is None or not _is_same(status) or status.not_private:
         return False
-    return wanted.copies <= version.copies and wanted.retain_until <= version.retain_until
+    return wanted.copies <= owner.copies_of(version.copies) and wanted.retain_until <= version.retain_until
 
 
 def _at_least(status: FileStatus, wanted: StoragePolicy, options: PutOptions) -> StoragePolicy:

@@ -68,12 +68,12 @@ class Greet(Message, frozen=True, array_like=True):
 
 
 class Greeted(Message, frozen=True, array_like=True):
-    """The home's network, owner and node, the network's default number of copies, and whether the home is a member.
+    """The home's network, owner and node, the owner's usual number of copies, and whether the home is a member.
 
     `members` counts the known nodes, this one too. `settled`: all of them are connected, or were tried in vain.
     `refusal` is what a member answered that did not admit the home. `serving` is false for a command that is the home's
     node while it runs. `version` is the build of capsa that a node runs; empty for an older one. `shut_out`: members
-    hang up on this node, as on a revoked one.
+    hang up on this node, as on a revoked one. Claims with up to `raised_by` copies fewer get the usual number, too.
     """
 
     code = 101
@@ -89,6 +89,7 @@ class Greeted(Message, frozen=True, array_like=True):
     version: Text = ""
     large: bool = False
     shut_out: bool = False
+    raised_by: Count = 0
 
 
 class End(Message, frozen=True, array_like=True):

@@ -43,6 +43,7 @@ class FileFacts(Struct, frozen=True):
     owner: bytes
     silent: tuple[PeerLine, ...] = ()
     locked: bool = False
+    paused_until: datetime | None = None
 
     @property
     def others(self) -> int:
@@ -149,6 +150,9 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
     """Judge files that lack copies, by what these wait for."""
     status, wanted, grades = facts.status, facts.summary.wanted, (Grade.SHORT, Grade.ALONE)
     lack = f"{_some(count, 'lacks', *grades)} copies"
+    if facts.paused_until is not None:
+        sentence = f"{lack}: sending them is paused until {facts.paused_until.astimezone(now.tzinfo):%H:%M}."
+        return FileJudgment(Safety.WORKING, sentence, is_problem=True)
     if full := list(dict.fromkeys(one.name for one in status.refusing)):
         sentence = f"{lack}: {join(full)} {'has' if len(full) == 1 else 'have'} no more room for you."
         advice = "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person."

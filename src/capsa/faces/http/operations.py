@@ -20,6 +20,7 @@ from starlette.types import Message, Receive
 
 from capsa.api import AsyncClient
 from capsa.api.home.connection import HomeConnection
+from capsa.api.open_home import connection_of
 from capsa.api.view.files import FileView
 from capsa.core.access import DeniedError
 from capsa.core.ids import format_id
@@ -71,7 +72,7 @@ class Call:
 
     async def connection(self, *, keys: bool = True) -> HomeConnection:
         """Return what the functions of `capsa.api` take; `LockedError` if the `keys` are needed, and locked."""
-        return await self.client._unlocked() if keys else self.client._open
+        return await connection_of(self.client, keys=keys)
 
     @property
     def is_local(self) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from capsa.core.claims import ClaimItem, ClaimPart
+from capsa.core.claims import ClaimItem
 from capsa.core.control.claims import (
     BATCH_SIZE,
     Adopt,
@@ -97,7 +97,7 @@ class ClaimHandlers(Component):
         ), ()
 
     async def _adopt(self, session: Session, message: Adopt, payload: memoryview) -> Answer:
-        part = ClaimPart.parse(message.part, self._config.network)
+        part = self._storage.parse_part(message.part)
         if part.owner != self._config.owner or part.home != self._config.node:
             raise RefusedError("This home stores only claims of its own owner.")
         if any(index >= len(part.items) for index in message.elsewhere):

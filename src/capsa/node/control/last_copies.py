@@ -94,7 +94,7 @@ class LastCopyHandlers(Component):
                 continue
             with suppress(IntegrityError, NotFoundError):
                 reply = await session.call(GetPart(digest), timeout=self._timing.ask)
-                if (part := ClaimPart.parse(reply.payload, self._config.network)).digest == digest:
+                if (part := self._storage.parse_part(reply.payload)).digest == digest:
                     yield part
 
     async def _find_last(self, part: ClaimPart, node: NodeId, going: Container[bytes]) -> dict[BlockId, int]:

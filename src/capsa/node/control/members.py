@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from capsa.core.control.adjustments import ContactsDialled, DialContacts
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
 from capsa.core.gossip.sync import BLOBS_SIZE_MAX
@@ -10,10 +12,11 @@ from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.secrets import ChangeSecret
 from capsa.core.messages import LIST_MAX
 from capsa.core.peers.absences import Absent, AbsentReply
-from capsa.errors import RefusedError
+from capsa.errors import NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.audit import Auditor
 from capsa.node.peers.stack import PeerStack
 from capsa.runtime import concurrently
 
@@ -21,8 +24,9 @@ from capsa.runtime import concurrently
 class MemberHandlers(Component):
     """Answers the commands that speak for this home to all members."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, auditor: Auditor) -> None:
         super().__init__(context)
+        self._auditor = auditor
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._listeners = peers.listeners
@@ -36,8 +40,14 @@ class MemberHandlers(Component):
         }
 
     async def _publish(self, session: Session, message: PublishStatements, payload: memoryview) -> Answer:
+        name = self._members.own_name
         await self._members.learn(statements=message.statements)
-        return StatementsPublished(await self._gossiper.publish(message.statements)), ()
+        told = await self._gossiper.publish(message.statements)
+        with suppress(NoSpaceError):  # the auditor tries again
+            await self._auditor.follow_rule()  # so that the next command finds the copies that lack now
+        if self._members.own_name != name:
+            await self._listeners.update()
+        return StatementsPublished(told), ()
 
     async def _list(self, session: Session, message: ListStatements, payload: memoryview) -> Answer:
         room, taken = BLOBS_SIZE_MAX, list[bytes]()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
-from capsa.core.claims import ClaimPart
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
@@ -89,7 +88,7 @@ class PutHandlers(Component):
         return 1 if self._uplink.passes_on else batch_at(self._rate.at(loop_time()), self._config.batch_rate)
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
-        part = ClaimPart.parse(message.part, self._config.network)
+        part = self._storage.parse_part(message.part)
         if part.owner != self._config.owner:
             raise RefusedError("This home stores only claims of its own owner.")
         missing = await self._store.missing(list(part.sizes))

@@ -103,7 +103,7 @@ class CommandHandlers(Component):
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
-            **MemberHandlers(context, peers).handlers,
+            **MemberHandlers(context, peers, replication.auditor).handlers,
             **PackHandlers(context, peers).handlers,
             **GradeHandlers(context, peers, replication, maintenance, self._catalog).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
@@ -144,12 +144,13 @@ class CommandHandlers(Component):
             session.channel.agree(large=True)
         roster = self._peers.members.roster
         admitted = roster.is_member(self._config.owner)
-        refusal = self._peers.admissions.refusal
+        refusal, rule = self._peers.admissions.refusal, roster.copy_rule(self._config.owner)
         return c.Greeted(
             network=self._config.network,
             owner=self._config.owner,
             node=self._config.node,
-            copies=roster.founding.copies,
+            copies=rule.usual,
+            raised_by=rule.usual - rule.lowest,
             admitted=admitted,
             members=1 + len(self._peers.members.others()),
             settled=admitted and self._peers.gossiper.settled(),

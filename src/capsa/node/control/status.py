@@ -154,7 +154,7 @@ class StatusHandlers(Component):
             duplicate=peers.duplicates.found,
             capacity=self._storage.capacity,
             used=self._storage.guests.used,
-            copies=roster.founding.copies,
+            copies=roster.copy_rule(self._config.owner).usual,
             owners=len({roster.owner_of(node) for node in (self._config.node, *peers.members.others())} - {None}),
         ), ()
 

@@ -180,12 +180,13 @@ class Verifier(Component):
         if message.deep and len(message.ids) > DEEP_MAX:
             raise ProtocolError("These are too many blocks to be read at once.")
         statuses, device = self._liveness.holders(), NodeId(message.device)
-        blocks = [_Block(BlockId(block), 0, Redundancy(message.copies)) for block in dict.fromkeys(message.ids)]
+        copies = self._storage.copy_rule(self._config.owner).wanted(message.copies)
+        blocks = [_Block(BlockId(block), 0, Redundancy(copies)) for block in dict.fromkeys(message.ids)]
         found = await self._ask(blocks, dict.fromkeys(range(len(blocks)), self._liveness.present()), deep=message.deep)
         offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
-            block.offline |= offline & {device, *preferring(block.id, block.held | offline)[: message.copies]}
+            block.offline |= offline & {device, *preferring(block.id, block.held | offline)[:copies]}
         await self._seek(blocks, repair=False)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
         return self._reply(blocks, found.sampled), ()

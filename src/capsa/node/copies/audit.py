@@ -18,6 +18,7 @@ from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, indexes_of
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.choices import CopyRule
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
@@ -39,6 +40,7 @@ _SAMPLES: Final = 256
 _PARTS_SAMPLED: Final = 16
 _TRIES_MAX: Final = 100
 """How often a node is asked that has just started, and adds up its sums."""
+_RENEWED_AT_ONCE: Final = 16
 _AT_ONCE: Final = 64
 """Parts that are counted anew in one transaction: puts go on in between."""
 
@@ -65,6 +67,9 @@ class Auditor(Component):
         self._inheritance = inheritance
         self._comparer = InventoryComparer(context, peers)
         self._begun = False
+        self._rule: CopyRule | None = None
+        """The rule by which all parts are counted."""
+        self._renewing = asyncio.Lock()
         self._gone = set[tuple[NodeId, HolderStatus]]()
         self._recounted = asyncio.Event()
         self._met: set[NodeId] = set()
@@ -133,6 +138,21 @@ class Auditor(Component):
         released, statuses = await self._storage.segments.released_in(part.digest), self._liveness.holders()
         await self._on_disk(self._copies.adopt, part, released, assumed, statuses)
 
+    # --- how many copies are wanted
+
+    async def follow_rule(self) -> None:
+        """Count all parts anew if the owner has chosen another number of copies; after a crash, from the beginning."""
+        async with self._renewing:
+            while (rule := self._storage.copy_rule(self._config.owner)) != self._rule:
+                self._rule = None
+                if (digests := await self._on_disk(self._copies.begin_rule, rule)) is not None:
+                    for some in batched(digests, _RENEWED_AT_ONCE):
+                        loaded = filter(None, [await self._storage.readable_part(digest) for digest in some])
+                        await self._on_disk(self._copies.renew, [*map(rule.apply, loaded)], self._liveness.holders())
+                    await self._on_disk(self._copies.finish_rule)
+                    self._replicator.check(digests)
+                self._rule = rule
+
     # --- which nodes count
 
     async def _look(self, group: asyncio.TaskGroup) -> None:
@@ -150,13 +170,17 @@ class Auditor(Component):
                 self._asked_at[node] = self._now()
                 self._audited.add(node)
                 group.create_task(self._confirm(node))
+        await self.follow_rule()
 
     async def catch_up(self) -> bool:
-        """Wait a moment if copies still count on a node that is lost or revoked; return whether none do."""
+        """Wait a moment if copies still count on a node that is lost or revoked; return whether none do.
+
+        False, too, while they are counted anew for another number of copies.
+        """
         if not self._long_absent() <= self._gone:
             self._recounted.clear()
             await wait_at_most(self._timing.hedge, self._recounted)
-        return self._long_absent() <= self._gone
+        return self._long_absent() <= self._gone and not self._renewing.locked()
 
     def _long_absent(self) -> set[tuple[NodeId, HolderStatus]]:
         return {(node, status) for node, status in self._liveness.holders().items() if status in LONG_ABSENT}

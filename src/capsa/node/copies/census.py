@@ -19,6 +19,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import Grade, grade_other, rest_after
 from capsa.core.copies.holder_status import ClaimRange, bits_of
 from capsa.core.copies.inventories import unpack_sums
@@ -139,9 +140,9 @@ class Census(Component):
 
     def faults(self) -> list[Fault]:
         """Return what is not safe. The claims of a part that want the same copies are graded as one."""
-        statuses, faults = self._peers.liveness.holders(), []
+        statuses, faults, rule = self._peers.liveness.holders(), [], self._storage.copy_rule(self._config.owner)
         for digest, part in sorted(self._parts.items()):
-            for copies, claimed in part.claimed.items():
+            for copies, claimed in zip(map(rule.wanted, part.claimed), part.claimed.values(), strict=True):
                 held = {node: bits | ~claimed for node, bits in part.held.items()}
                 together = ClaimRange(ClaimId(b""), 0, claimed.bit_length(), copies)
                 if grade := grade_other(together, held, statuses, home=part.home, me=self._config.node):
@@ -157,10 +158,11 @@ class Census(Component):
         """Return the grade, and the number of known blocks, of those of these claims that are watched."""
         rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
         statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Grade, int]]()
+        rule = self._storage.copy_rule(self._config.owner)
         for claim, digest, *numbers in rows:
             if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest)):
                 first, blocks, copies = (int(str(number)) for number in numbers)
-                one = ClaimRange(ClaimId(claim), first, blocks, copies)
+                one = ClaimRange(ClaimId(claim), first, blocks, rule.wanted(copies))
                 grade = grade_other(one, part.held, statuses, home=part.home, me=self._config.node)
                 worst, known = found.get(claim, (grade, 0))
                 found[claim] = max(worst, grade), known + blocks
@@ -223,6 +225,7 @@ class Census(Component):
         if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
             self._parts.pop(digest, None)
             return
+        part = ClaimPart.parse(part.signed, self._config.network)  # the owner's rule may change before it is graded
         lines, claimed, first = [], dict[int, int](), 0
         for item in part.items:
             if item.claim not in released:

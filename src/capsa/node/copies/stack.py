@@ -33,6 +33,7 @@ class ReplicationStack:
     """The components that move blocks, and those that know where they are."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        context.storage.copy_rule = peers.members.copy_rule
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(peers.members, peers.links)
         self.fetcher = fetcher = Fetcher(context, peers, placement, transfers)

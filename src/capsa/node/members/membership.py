@@ -23,6 +23,7 @@ from capsa.core.encoding import encode
 from capsa.core.gossip.sync import Gossip, Learned
 from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of
 from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.choices import CopyRule
 from capsa.core.members.roster import InviteConflict, Roster
 from capsa.core.members.statements import NodeRecord
 from capsa.core.messages import Sync
@@ -230,6 +231,15 @@ class Members(Component):
     def is_inherited(self, part: ClaimPart) -> bool:
         """Whether one of the `revoked_devices` stored a claim part."""
         return part.owner == self._config.owner and part.home in self.revoked_devices()
+
+    def copy_rule(self, owner: bytes) -> CopyRule:
+        """Return how many copies an owner's files are to have now."""
+        return self.roster.copy_rule(owner)
+
+    @property
+    def own_name(self) -> str:
+        """Return what this computer is called now."""
+        return self.roster.new_name(self._config.owner, self._config.node) or self._config.name
 
     def is_own(self, part: ClaimPart) -> bool:
         """Whether this home counts and repairs the copies of a claim part: it stored the part, or inherits it."""

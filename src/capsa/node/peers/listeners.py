@@ -67,7 +67,7 @@ class Listeners(Component):
         self.announced = asyncio.Event()
         """Set once others were told where this node listens, or that failed."""
         self.absence = OwnAbsence(self._clock)
-        self._said: tuple[Sequence[str], int, bool, int, int] | None = None
+        self._said: tuple[Sequence[str], int, bool, int, int, str] | None = None
         self._telling = asyncio.Lock()
         self.is_leaving: Callable[[], bool] = lambda: False
         """Whether this node takes nothing more because it leaves the network."""
@@ -145,8 +145,8 @@ class Listeners(Component):
         free -= free % max(1, capacity // _FREE_STEPS)
         async with self._telling:
             facts = (self.advertised(), free, full or free * 20 < capacity or self.is_leaving(), self.absence.until())
-            if (*facts, capacity) == self._said:
+            if (said := (*facts, capacity, self._members.own_name)) == self._said:
                 return None
             news = await self._gossiper.announce(*facts)
-            self._said = (*facts, capacity)
+            self._said = said
         return news

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from itertools import groupby
+from itertools import accumulate, groupby
 from typing import Final, cast
 
 import apsw
@@ -20,6 +20,7 @@ from capsa.core.claims import PAGE_MARK, ClaimPart
 from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, count_copies
 from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
+from capsa.core.members.choices import CopyRule
 from capsa.node.state.database import Database, durably
 
 COPIES: Final = """
@@ -39,6 +40,7 @@ CREATE INDEX IF NOT EXISTS offloaded_by_part ON offloaded(part);
 """
 
 _COUNTED: Final = "copies counted"
+_RULE: Final = "rule of copies"
 SHED: Final = -2
 WAITING: Final = -3
 """In place of a size in `offloaded`: the claim is shed; it is at home, and is shed once others prove their copies."""
@@ -108,6 +110,7 @@ class CopyRecords:
     def __init__(self, database: Database) -> None:
         self.database = database
         self._asking: set[OpenQuestion] = set()
+        self._rule = CopyRule()
 
     # --- what a part is known by
 
@@ -131,7 +134,7 @@ class CopyRecords:
         number, lines, first = self._number(part.digest), [], 0
         for item in part.items:
             if item.claim not in without:
-                lines.append((number, first, item.claim, len(item.ids), item.copies))
+                lines.append((number, first, item.claim, len(item.ids), self._rule.wanted(item.copies)))
             first += len(item.ids)
         self.database.each("INSERT OR IGNORE INTO claims VALUES(?,?,?,?,?)", lines)
         self._recount(part.digest, number, statuses)
@@ -182,6 +185,30 @@ class CopyRecords:
             if not self.database.rows("SELECT 1 FROM claims WHERE part=? LIMIT 1", number):
                 self.database.rows("DELETE FROM receipts WHERE part=?", number)
                 self.database.rows("DELETE FROM parts WHERE number=?", number)
+
+    # --- how many copies are wanted
+
+    def begin_rule(self, rule: CopyRule) -> list[bytes] | None:
+        """Count new parts by a rule. Return those to `renew` before `finish_rule`; None if all follow it already."""
+        self._rule = rule
+        if (self.database.value(_RULE) or b"") == _mark_of(rule):
+            return None
+        self.database.set_value(_RULE, b"between two rules")
+        return self.known_parts()
+
+    @durably
+    def renew(self, parts: Iterable[ClaimPart], statuses: Mapping[NodeId, HolderStatus]) -> None:
+        """Count the claims of known parts by the copies that they want now."""
+        for part in parts:
+            number = self._number(part.digest)
+            firsts = accumulate((len(item.ids) for item in part.items), initial=0)
+            lines = [(item.copies, number, first) for item, first in zip(part.items, firsts, strict=False)]
+            self.database.each("UPDATE claims SET copies=? WHERE part=? AND first=?", lines)
+            self._recount(part.digest, number, statuses)
+
+    def finish_rule(self) -> None:
+        """Note that all parts follow the rule."""
+        self.database.set_value(_RULE, _mark_of(self._rule))
 
     # --- who has it
 
@@ -399,6 +426,10 @@ class CopyRecords:
                 sql = "INSERT INTO short SELECT value, ?2, ?3, ?4 FROM carray(?1)"
                 self.database.among(sql, sorted(some), digest, status.durable, status.wanted)
         return found
+
+
+def _mark_of(rule: CopyRule) -> bytes:
+    return b"" if rule.usual == rule.lowest else bytes((rule.usual, rule.lowest))
 
 
 def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:

@@ -98,7 +98,7 @@ class Refiller(Component):
 
     async def _wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
         """Return the blocks of a part that belong here: those counted here unless offloaded, or this node's picks."""
-        node = self._config.node
+        node, rule = self._config.node, self._storage.copy_rule(part.owner)
         if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
             absent = await self._on_disk(self._state.offloaded.never_here, part.digest)
@@ -110,7 +110,7 @@ class Refiller(Component):
         return [
             (block, item.claim)
             for block, _, item in part.blocks
-            if self._placement.should_hold(node, block, item.copies, part.home)
+            if self._placement.should_hold(node, block, rule.wanted(item.copies), part.home)
         ]
 
     async def _is_due(self) -> bool:

@@ -324,7 +324,7 @@ class Circle:
             link = HomeLink(dial)
             try:
                 facts = await link.ask(Greet(), Greeted)
-                owner = Owner(member.keys, self._network, member.device.node, facts.copies)
+                owner = Owner(member.keys, self._network, member.device.node, facts.copies, facts.raised_by)
                 files = Files(
                     link,
                     owner,

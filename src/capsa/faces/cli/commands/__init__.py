@@ -46,6 +46,7 @@ PURPOSES: Final = {
         "bin": "list or restore removed files, or free their space now",
         "compact": "get back the space of removed files that lie in packs",
         "meant": "say that removing or changing most files was meant",
+        "copies": "show or change the number of your copies, for stored files too",
         "wait": "wait until all copies exist",
         "verify": "check that all copies exist",
         "repair": "make missing copies now",

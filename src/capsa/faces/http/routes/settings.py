@@ -10,7 +10,7 @@ from msgspec.structs import asdict
 
 from capsa.api.desktop.passphrase import Place, allow_unattended, forbid_unattended, replace_passphrase
 from capsa.api.desktop.preferences import NewPreferences, Preferences, change_preferences, read_preferences
-from capsa.api.members.choices import CopyPolicy, ask_copy_policy, set_copies
+from capsa.api.members.choices import CopyPolicy
 from capsa.api.view.access_keys import AccessKeys, new_access_key
 from capsa.api.web.endpoint import saved_address
 from capsa.core.access import KeyFacts, Right
@@ -82,13 +82,13 @@ async def change_settings(call: Call, body: NewPreferences) -> Preferences:
 @routes.add("GET", f"{_SETTINGS}/copies")
 async def get_copies(call: Call) -> CopyPolicy:
     """Tell the number of the owner's copies."""
-    return await ask_copy_policy(await call.connection(keys=False))
+    return await call.client.copies()
 
 
 @routes.add("PUT", f"{_SETTINGS}/copies")
 async def choose_copies(call: Call, body: CopyNumber) -> CopyPolicy:
     """Change it, for stored files too."""
-    return await set_copies(await call.connection(), body.copies)
+    return await call.client.copies(body.copies)
 
 
 @routes.add("PUT", f"{_SETTINGS}/passphrase", local=True)

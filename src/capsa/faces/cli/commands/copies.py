@@ -1,0 +1,38 @@
+"""`copies`: on how many other computers the owner's files are kept."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.members.choices import ask_copy_policy, set_copies
+from capsa.core.text.quantities import count_of
+from capsa.faces.cli.inputs import whole_number
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "It takes the place of the network's number, on all your computers. A higher one also holds for stored files and "
+    "snapshots: the nodes make the copies, and 'capsa wait' waits for them. A lower one deletes nothing. Without N, "
+    "shows the number."
+)
+EXAMPLES: Final = (
+    ("capsa copies", "show the number"),
+    ("capsa copies 2", "keep everything on two other computers"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("number", nargs="?", metavar="N", help="copies on other computers, 1 to 64")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show or change the number."""
+    number = None if options.number is None else whole_number(options.number, "N")
+    async with at_home(options, keys=number is not None, members=True) as connection:
+        policy = await (ask_copy_policy(connection) if number is None else set_copies(connection, number))
+    screen.document(policy)
+    offers = count_of(policy.holders, "offers", "offer")
+    screen.say(f"Your files are to be on {count_of(policy.copies, 'other computer')}; {offers} space.")
