@@ -12,6 +12,7 @@ import statistics
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
@@ -22,6 +23,7 @@ from benchmarks import ground
 from benchmarks.network import network
 from benchmarks.processes import FailedError, Node, telling_failures
 from capsa.api.web.endpoint import read_token
+from capsa.client.gets.reader import FLUSH_SIZE
 from capsa.core.text.quantities import parse_size
 
 _PIECE: Final = 1024 * 1024
@@ -63,10 +65,12 @@ class Site:
     def save(self, path: str, target: Path) -> None:
         """Do so with any answer."""
         buffer = memoryview(bytearray(_PIECE))
-        with target.open("wb") as file:
+        with target.open("wb") as file, ThreadPoolExecutor(1) as disk:
             answer = self.ask("GET", path)
             while count := answer.readinto(buffer):
                 file.write(buffer[:count])
+                if file.tell() % FLUSH_SIZE < count:  # the command, too, syncs while the file grows
+                    disk.submit(os.fsync, file.fileno())
             file.flush()
             os.fsync(file.fileno())
 

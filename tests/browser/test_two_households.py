@@ -127,7 +127,9 @@ class Person:
         self.sees_photos()
         press(self.page, "Actions for this folder", "Publish", "Publish", "Close this message")
         self.sees("All members see this", picture="photos")
-        press(self.page, "Select IMG_0002.jpg", "Select IMG_0003.jpg")
+        for name in ("IMG_0002.jpg", "IMG_0003.jpg"):
+            self.page.get_by_role("row", name=name).hover()
+            press(self.page, f"Select {name}")
         self.sees("2 items chosen", picture="selection")
 
     def download_album(self):

@@ -9,7 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capsa.api import AsyncClient
+from capsa.api.home.running_node import NODE_BESIDE
 from capsa.api.keystore.unlock import only_unlocked
+from capsa.api.open_home import connection_of
 from capsa.api.runtime import SystemEntropy
 from capsa.api.thumbnails.scheduler import keep_thumbnails
 from capsa.api.view.door import Door
@@ -33,6 +35,7 @@ async def serve(
         Door(root) as door_for_programs,
         asyncio.TaskGroup() as tasks,
     ):
+        (await connection_of(client, keys=False)).link.shortcut = NODE_BESIDE.get()
         uploads = Uploads(client, SystemEntropy())
         storing = tasks.create_task(uploads.run())
         site = make_app(root, client, uploads, codes)

@@ -3,6 +3,8 @@
 
 import { unlock } from "./unlocking.js";
 
+const STATUS_MS = 14000;
+
 export class Problem extends Error {
   constructor({ title, hint = "", status = 0, kind = "failed", retryable = false }) {
     super(title);
@@ -40,6 +42,15 @@ export async function call(method, path, body, options = {}) {
   const json = body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
   const response = await request(path, { method, ...json, ...options });
   return response.status === 204 ? null : response.json();
+}
+
+let recent = { asked: -Infinity };
+addEventListener("capsa:changed", () => { recent = { asked: -Infinity }; });
+
+// Return the node's status as it was a few seconds ago at most: it is dear, and each change of the view wants it.
+export function recentStatus() {
+  if (performance.now() > recent.asked + STATUS_MS) recent = { asked: performance.now(), answer: call("GET", "/status") };
+  return recent.answer;
 }
 
 // What an answer with this status and text says; status 0 stands for no answer.

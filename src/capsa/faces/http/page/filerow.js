@@ -45,7 +45,7 @@ export function makeFileRow(act) {
     if (folder) name.parentElement.dataset.folder = entry.key;
     else delete name.parentElement.dataset.folder;
     const made = !hasDetails ? { text: "", look: "" } : copiesOf(entry);
-    const when = entry.time && !folder ? ago(entry.time) : "";
+    const when = entry.time && !folder && !tiles ? ago(entry.time) : "";
     const many = folder ? "" : size(entry.size);
     draw(picture, iconOf(entry));
     showThumb(photo, tiles ? entry : null);

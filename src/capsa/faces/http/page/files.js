@@ -1,6 +1,6 @@
 // One's own files, and what can be done with them.
 
-import { call } from "./api.js";
+import { call, recentStatus } from "./api.js";
 import { h } from "./dom.js";
 import { download } from "./downloads.js";
 import { bare } from "./entries.js";
@@ -28,7 +28,7 @@ export const { show, move, folder } = viewOf({
 
 // Say if a folder is a backup, or if others see it.
 async function notes(prefix) {
-  const [{ kept, backups }, { albums }] = await Promise.all([call("GET", "/status"), call("GET", "/albums")]);
+  const [{ kept, backups }, { albums }] = await Promise.all([recentStatus(), call("GET", "/albums")]);
   const around = (some) => some.find(({ key }) => prefix.startsWith(`${bare(key)}/`));
   const backup = around([...kept, ...backups.filter(({ state }) => state === "elsewhere")]);
   const album = around(albums.filter(({ own }) => own));

@@ -1,7 +1,7 @@
 // After the loss of a computer: say which one this replaces, and bring its folders back. The node does the work and
 // knows how far it is, so a reload loses nothing.
 
-import { call } from "./api.js";
+import { call, recentStatus } from "./api.js";
 import { chooseLocal } from "./chooser.js";
 import { ask, button, h, notify, notifyProblem } from "./dom.js";
 import { icon as draw } from "./icons.js";
@@ -25,7 +25,7 @@ const isActive = (job) => job?.state === "waiting" || job?.state === "running";
 export function showOffer(place) {
   let shown = "";
   async function look() {
-    const { backups = [] } = document.hidden ? {} : await call("GET", "/status").catch(() => ({}));
+    const { backups = [] } = document.hidden ? {} : await recentStatus().catch(() => ({}));
     const left = backups.filter(({ state }) => state === "paused" || state === "stopped");
     const text = location.hash.startsWith("#/homecoming") ? ""
       : left.length ? `${left.length === 1 ? `The folder ${left[0].key} is` : `${count(left.length, "folder")} are`} not back on this computer yet.`

@@ -4,6 +4,7 @@
 import { h } from "./dom.js";
 
 const SPARE = 8; // rows above and below what is seen
+const TILES_AT_ONCE = 15; // in one frame of scrolling: a whole screen of them would hold up the page
 
 // `make(act)` returns a row with its `cells`, and `fill(row, index)` has it say what it should; rows are used again.
 // `act(name, index)` does "open", "remove", "details", "pick", "reach", "all" or "up"; `click(event, index)` hears of clicks.
@@ -19,7 +20,7 @@ export class Rows {
     };
     this.space.addEventListener("click", hear);
     this.space.addEventListener("contextmenu", hear);
-    this.look = () => { this.frame ??= requestAnimationFrame(() => { this.frame = null; this.draw(); }); };
+    this.look = () => { this.frame ??= requestAnimationFrame(() => { this.frame = null; this.draw(this.per > 1 ? TILES_AT_ONCE : Infinity); }); };
     addEventListener("scroll", this.look, { passive: true });
     this.resize = () => { this.measure(); this.look(); };
     addEventListener("resize", this.resize);
@@ -79,7 +80,8 @@ export class Rows {
     this.shown.delete(index);
   }
 
-  draw() {
+  // Show the rows in sight; of those that are new, `most` now and the others in the next frames.
+  draw(most = Infinity) {
     const form = `${this.height} ${this.per}`;
     if (form !== this.form) for (const index of this.shown.keys()) this.drop(index); // the window changed
     this.form = form;
@@ -88,6 +90,10 @@ export class Rows {
     const wanted = new Set([this.active]);
     for (let index = Math.max(0, first - SPARE); index < Math.min(this.count, last + SPARE); index++) wanted.add(index);
     for (const index of this.shown.keys()) if (!wanted.has(index)) this.drop(index);
+    const isSpare = (index) => Number(index !== this.active && (index < first || index >= last));
+    const later = [...wanted].filter((index) => !this.shown.has(index)).sort((one, other) => isSpare(one) - isSpare(other)).slice(most);
+    for (const index of later) wanted.delete(index);
+    if (later.length) this.look();
     const rows = [...wanted].filter((index) => index < this.count).sort((one, other) => one - other).map((index) => this.shown.get(index) ?? this.show(index));
     for (const row of this.spare) row.element.remove();
     this.order(rows);

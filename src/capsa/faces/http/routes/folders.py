@@ -18,7 +18,7 @@ from capsa.runtime import Entropy
 
 _KEPT_MAX: Final = 32
 _RUNNING_MAX: Final = 8
-_PIECE: Final = 256 * 1024
+_PIECE: Final = 1024 * 1024
 _State: TypeAlias = Literal["waiting", "running", "done", "failed", "cancelled"]
 
 routes = Routes()
