@@ -26,6 +26,8 @@ def test_packages_bring_all_that_a_node_needs(room: Path) -> None:
     shutil.copy(file, debian / "usr/local/bin/capsa-file")
     with Machine(debian) as machine:
         machine.run("dpkg --install /capsa.deb; useradd --create-home ann; useradd --create-home ben")
+        assert "Exec=capsa web\n" in (debian / "usr/share/applications/capsa.desktop").read_text()
+        assert (debian / "usr/share/icons/hicolor/scalable/apps/capsa.svg").exists()
         machine.run("loginctl enable-linger ann; loginctl enable-linger ben")
         programs = {"ann": "capsa", "ben": "capsa-file"}
         options = {"ann": "--listen 4747", "ben": "--listen 4750"}

@@ -127,7 +127,7 @@ def test_settings_are_changed_and_a_refusal_keeps_the_dialog(site, open_page):
     page = open_page("#/settings/")
     for name, typed, shown in (
         ("Space for the others", "2.5", "Up to 2.5 GB"),
-        ("Copies of your files", "2", "On 2 other computers"),
+        ("Copies of your files", "1", "On 1 other computer"),
         ("Upload limit", "8", "8 Mbit/s"),
         ("Name", MARKUP, MARKUP),
     ):

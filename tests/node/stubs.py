@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from capsa.api.runtime import SystemClock
+from capsa.core.members.choices import CopyRule
 from capsa.net.identity import Standing
 from capsa.node.context import NodeContext
 from capsa.node.members.identity import Identity
@@ -18,6 +19,7 @@ class StubStorage(Storage):
 
     def __init__(self, config: Any, *, state: Any = None, **stores: Any) -> None:
         vars(self).update(stores, _config=config, state=state, capacity=getattr(config, "capacity", 0))
+        self.copy_rule = lambda owner: CopyRule()
 
 
 def stub_context(config: Any, *, workers: Any = None, clock: Any = None, entropy: Any = None, **storage: Any) -> Any:

@@ -85,6 +85,7 @@ async def run_node(
         limit_upload=_rate_limit(limit_upload),
         limit_download=_rate_limit(limit_download),
         lan=lan,
+        map_port=map_port,
     )
     if map_port is not None:
         await asyncio.to_thread(apply_option, Home.open(root).root, map_port)

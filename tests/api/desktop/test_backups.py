@@ -8,10 +8,11 @@ import pytest
 from capsa.api.desktop.backups import add_backup, back_up_soon, list_local_backups
 from capsa.api.desktop.local_folders import look_into, typed_folder, usual_folders
 from capsa.api.members.replacement import replace_computer
+from capsa.api.publications.folders import publish
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import backup, stop_backup
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
-from tests.api.household import fill, household
+from tests.api.household import fill, household, put
 
 
 def test_the_usual_folders_have_the_names_of_this_desktop(user):
@@ -42,14 +43,15 @@ def test_what_is_no_whole_path_is_refused(text):
 
 @pytest.mark.gate
 async def test_a_folder_is_added_once_and_never_takes_the_name_of_another(tmp_path, user):
-    fill(user, "Pictures/2026/a", "Documents/b", "old/Pictures/c")
+    fill(user, "Pictures/2026/a", "Documents/b", "old/Pictures/c", "Pictures/raw/d")
+    (user / "Pictures/.capsaignore").write_text("raw\n")
     async with household(tmp_path) as house:
         ann = await house.connect("ann")
         (user / "link").symlink_to("Pictures")
         keys = [await add_backup(ann, path) for path in ("~/Pictures", "~/link", "~/old/Pictures")]
         assert keys == ["Pictures", "Pictures", "Pictures (ann)"]
         assert await add_backup(await house.recover("laptop"), "~/Pictures") == "Pictures (laptop)"
-        for path, why in (("~/Pictures/2026", "part of Pictures"), (ann.home.root, "cannot be"), ("~/x", "cannot be")):
+        for path, why in ((ann.home.root, "cannot be"), ("~/x", "cannot be")):
             with pytest.raises(CapsaError, match=why):
                 await add_backup(ann, str(path))
         found = await list_local_backups(ann)
@@ -62,7 +64,10 @@ async def test_a_folder_is_added_once_and_never_takes_the_name_of_another(tmp_pa
         await add_backup(ann, "~/Pictures")
         await backup(ann, user / "Pictures", None, {})
         first = (await list_local_backups(ann)).folders[0]
-        assert (first.state, first.files, first.schedule, first.problem) == ("idle", 1, "every hour", "")
+        assert (first.state, first.files, first.schedule, first.problem) == ("idle", 2, "every hour", "")
+        with pytest.raises(RefusedError, match="part of Pictures"):
+            await add_backup(ann, "~/Pictures/2026")
+        assert await add_backup(ann, "~/Pictures/raw") == "raw"
 
 
 @pytest.mark.gate
@@ -78,3 +83,11 @@ async def test_the_empty_folder_of_a_new_computer_does_not_take_the_place_of_the
         with pytest.raises(RefusedError, match="not back"):
             await add_backup(new, "~/Pictures")
         assert [(one.key, one.state) for one in (await list_backups(new)).folders] == [("Pictures", "paused")]
+
+
+@pytest.mark.gate
+async def test_a_new_backup_never_fills_an_album(tmp_path, user):
+    async with household(tmp_path) as house:
+        await put(ann := await house.connect("ann"), fill(tmp_path / "Scans", "for all/a"))
+        await publish(ann, "Scans/for all")
+        assert await add_backup(ann, str(fill(user / "Scans", "for all/a", "for all/tax"))) == "Scans (ann)"

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from capsa.api import AsyncClient
-from capsa.api.desktop.bin_rows import list_rows, take_back
+from capsa.api.desktop.bin_rows import list_rows, take_back, undo_removal
 from capsa.errors import UsageError
 from tests.api.household import household
 
@@ -53,3 +53,11 @@ async def test_what_has_taken_the_name_stays(tmp_path):
         ]
         keys = ("a.txt", "a (restored 2).txt", "trip", "trip (restored)/b")
         assert [await client.read(key) for key in keys] == [b"new", b"0", b"new", b"2"]
+
+
+async def test_undo_leaves_in_the_bin_what_was_removed_before(tmp_path):
+    async with with_files(tmp_path, "trip/a", "trip/a", "trip/private") as (client, ann):
+        await client.remove("trip/private")
+        removed = await client.remove("trip", recursive=True)
+        assert (await undo_removal(ann, [one.key for one in removed])).files == 1
+        assert (await rows_of(ann), len(await client.history("trip/a"))) == ([("trip/private", 1)], 2)

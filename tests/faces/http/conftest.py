@@ -62,10 +62,9 @@ class Site:
         """Return what a browser shows after it has followed a link."""
         return self.ask("GET", link).headers["set-cookie"].partition(";")[0]
 
-    def local(self, method: str, path: str, body: object = None) -> Answer:
+    def local(self, method: str, path: str, body: object = None, **headers: str) -> Answer:
         """Ask as a browser that `capsa web` logged in."""
-        sent = None if body is None else json.dumps(body).encode()
-        return self.ask(method, f"/api/v1{path}", sent, {"Cookie": self.cookie(self.local_link())})
+        return self.call(method, path, body, Authorization="", Cookie=self.cookie(self.local_link()), **headers)
 
     def file(self, method: str, key: str, body: bytes | None = None, query: str = "", **headers: str) -> Answer:
         """Ask for a file by its key."""

@@ -32,13 +32,13 @@ def path_of(operation):
 
 def test_every_request_that_changes_something_refuses_what_it_does_not_know(site, intact):
     for operation in CHANGING:
-        method, path = operation.method, path_of(operation)
-        answer = site.call(method, f"{path}?versoin=1")
+        method, path, ask = operation.method, path_of(operation), site.local if operation.local else site.call
+        answer = ask(method, f"{path}?versoin=1")
         assert (answer.status, "'versoin'" in answer.json["title"]) == (400, True), path
         for name in set(CONDITIONS) - set(operation.headers):
-            answer = site.call(method, path, **{name: "*"})
+            answer = ask(method, path, **{name: "*"})
             assert (answer.status, name in answer.json["title"]) == (400, True), path
-        assert site.call(method, path, b"", Content_Encoding="gzip").status == 415, path
+        assert ask(method, path, b"", Content_Encoding="gzip").status == 415, path
     assert intact()
 
 

@@ -15,6 +15,7 @@ from capsa.client.gets.archive import Archiver
 from capsa.client.gets.restore import selected
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.gaps import incomplete
 from capsa.core.files.caps import looks_like_cap, parse_cap
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.files.restore_paths import Selection
@@ -50,8 +51,11 @@ class Archive:
         for key in self._keys:
             async for version in selected(self._contents, Selection(key)):
                 yield version
-        if isinstance(self._contents, CurrentContents) and not self._lenient:
-            self._contents.check_whole("The archive may lack files")
+        if isinstance(self._contents, CurrentContents) and self._contents.gaps:
+            error = incomplete(self._contents.gaps.values(), "The archive may lack files")
+            if not self._lenient:
+                raise error
+            self._archiver.report(error.message)
 
 
 async def find_archive(

@@ -19,6 +19,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import NoWayError, check_unattended
+from capsa.api.publications.folders import list_published
 from capsa.api.results import moment_if
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import USUAL_RULES, continue_backup, kept_rules, new_rule, save_schedule
@@ -126,15 +127,19 @@ async def add_backup(connection: HomeConnection, folder: str) -> str:
     real = without_links(path)
     if not real.name or real.is_relative_to(without_links(root)):
         raise UsageError(f"{path} cannot be backed up.", "Choose a folder with your own files.")
-    for rule in kept_rules(root):
-        if real == (kept := without_links(Path(rule.folder))):
-            return (await continue_backup(connection, rule.folder)).key
-        if real.is_relative_to(kept) and not rule.stopped and not rule.exclude and not rule.one_file_system:
-            raise RefusedError(f"{path} is backed up already, as a part of {rule.key}.")
+    kept = {without_links(Path(rule.folder)): rule for rule in kept_rules(root)}
+    if real in kept:
+        return (await continue_backup(connection, kept[real].folder)).key
+    for around in (one for one in real.parents if one in kept and not kept[one].stopped):
+        inner = SEPARATOR.join((kept[around].key, *map(part_of, real.relative_to(around).parts)))
+        if await (await connection.contents()).is_folder(inner):  # else it may be excluded
+            raise RefusedError(f"{path} is backed up already, as a part of {kept[around].key}.")
     others = (await list_backups(connection)).folders
     if any(one.state == "paused" and without_links(Path(one.target)) == real for one in others):
         raise RefusedError(f"{path.name} is not back from your lost computer yet.", "Bring your folders back first.")
-    key = await _free_key(connection, path, {one.key for one in others} | {one.key for one in kept_rules(root)})
+    taken = {one.key for one in others} | {one.key for one in kept_rules(root)}
+    albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
+    key = await _free_key(connection, path, taken | albums)
     await save_schedule(connection, replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), is_new=True)
     return key
 

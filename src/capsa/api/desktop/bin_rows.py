@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator, Sequence
 from datetime import datetime
 from itertools import count
 from posixpath import splitext
@@ -13,7 +14,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, StoredFile
 from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings
+from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 
 
@@ -68,7 +69,7 @@ async def list_rows(connection: HomeConnection, folder: str = "", *, after: str 
 
 async def _row_key(contents: Contents, entry: BinDetails, prefix: str) -> str:
     """Return the outermost folder below a prefix that went with a version, or else its own key."""
-    for folder in sorted(folders_of(entry.key)):
+    for folder in folders_of(entry.key):
         if len(folder) >= len(prefix) and not await contents.is_folder(folder):
             return folder + SEPARATOR
     return entry.key + SEPARATOR * (entry.kind == "folder")
@@ -91,9 +92,18 @@ async def take_back(connection: HomeConnection, row: str) -> TakenBack:
     contents, is_folder = await connection.contents(), row.endswith(SEPARATOR)
     key = await contents.spelling(Selection.spellings(row))
     is_taken = await _is_taken(contents, key) and not (is_folder and await contents.is_folder(key))
-    done = TakenBack(await _free_key(contents, key) if is_taken else key)
-    to = done.key if is_taken else None
-    async for result in restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to):
+    to = await _free_key(contents, key) if is_taken else None
+    return await _count(restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to), to or key)
+
+
+async def undo_removal(connection: HomeConnection, keys: Sequence[str]) -> TakenBack:
+    """Restore exactly these files with all versions: what left their folder before stays in the bin."""
+    return await _count(restore(connection, [spellings(key) for key in keys], history=True), "")
+
+
+async def _count(results: AsyncIterator[object], key: str) -> TakenBack:
+    done = TakenBack(key)
+    async for result in results:
         done.files += isinstance(result, StoredFile)
         if isinstance(result, FailedFile):
             done.failed, done.failure = done.failed + 1, done.failure or result.error.message

@@ -9,11 +9,10 @@ from typing import Final, Literal, TypeAlias
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.keystore.keychain import forget_keys, recall_keys, system_keychain
-from capsa.api.keystore.unattended import SAVED_FILE, choose_passphrase_file, passphrase_file
+from capsa.api.keystore.unattended import choose_passphrase_file, passphrase_file, renew_saved, save_passphrase
 from capsa.api.keystore.unlock import change_passphrase, unlock_home, unlock_with
 from capsa.core.keystore.key_file import check_new_passphrase
-from capsa.errors import LockedError, RefusedError, UsageError, from_os_error
-from capsa.stores.ownership import write_file
+from capsa.errors import LockedError, RefusedError, UsageError
 
 Place: TypeAlias = Literal["keychain", "file"]
 _OPEN_FOR: Final = "8h"
@@ -39,11 +38,7 @@ async def allow_unattended(connection: HomeConnection, passphrase: str, place: P
     except LockedError as error:
         raise UsageError(error.message) from None
     if place == "file" and keys.passphrase:
-        try:
-            await asyncio.to_thread(write_file, connection.home.root / SAVED_FILE, passphrase.encode())
-        except OSError as error:
-            raise from_os_error(error, "The passphrase cannot be saved for backups") from None
-        await choose_passphrase_file(connection.home, connection.home.root / SAVED_FILE)
+        await save_passphrase(connection.home, passphrase)
 
 
 async def forbid_unattended(home: Home) -> None:
@@ -54,17 +49,15 @@ async def forbid_unattended(home: Home) -> None:
 
 
 async def replace_passphrase(connection: HomeConnection, old: str, new: str | None) -> None:
-    """Set, change or remove the passphrase; backups go on. Raises `UsageError` if the `old` one is wrong."""
+    """Set, change or remove the passphrase. Raises `UsageError` if the `old` one is wrong."""
     home, new = connection.home, None if new is None else check_new_passphrase(new)
-    before, had_file = home.keystore(), passphrase_file(home) == home.root / SAVED_FILE
+    before = home.keystore()
     try:
         entropy = await unlock_with(old).reveal(home)
     except LockedError as error:
         raise UsageError(error.message) from None
     await change_passphrase(home, before, entropy, new, connection.workers)
-    if new is None:
-        await choose_passphrase_file(home, None)
-    elif had_file:
-        await allow_unattended(connection, new, "file")
-    else:
+    if not await renew_saved(home, new):
+        await choose_passphrase_file(home, None)  # the owner's own file has the old one: the page asks again
+    if new is not None:
         await unlock_home(connection, unlock_with(new), _OPEN_FOR)

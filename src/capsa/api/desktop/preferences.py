@@ -20,6 +20,7 @@ from capsa.api.members.choices import rename_computer
 from capsa.api.members.network import ask_balance
 from capsa.core.control.adjustments import PAUSE_SECONDS_MAX
 from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
+from capsa.errors import NoSpaceError
 
 Size: TypeAlias = Annotated[int, Meta(ge=0, le=SIZE_MAX)]
 _GIGABYTE: Final = 10**9
@@ -73,8 +74,11 @@ async def change_preferences(connection: HomeConnection, new: NewPreferences) ->
     limit = new.limit_upload and check_rate_limit(new.limit_upload)
     if new.name is not None:
         await rename_computer(connection, new.name.strip())
-    write_settings(connection.home.root, HomeSettings(capacity=new.capacity, limit_upload=limit))
     await adjust_node(connection, capacity=new.capacity, limit_upload=limit, pause_seconds=new.pause)
+    try:
+        write_settings(connection.home.root, HomeSettings(capacity=new.capacity, limit_upload=limit))
+    except NoSpaceError as error:  # just when less space for others is wanted
+        raise NoSpaceError(error.message, "The change holds until capsa starts again.") from None
 
 
 def free_space(root: Path) -> int:

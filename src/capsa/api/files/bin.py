@@ -124,6 +124,7 @@ async def restore(
     asked: Sequence[Spellings],
     *,
     recursive: bool = False,
+    history: bool = False,
     version: str | None = None,
     to: str | None = None,
     progress: Progress = ignore_progress,
@@ -132,7 +133,7 @@ async def restore(
     """Restore a removed version of each key, by default the newest; one that fails does not stop the rest.
 
     With `recursive`, the one key is a prefix, and older versions come back, too: files of which no node has data are
-    skipped, and `NotFoundError` is raised if no other is left.
+    skipped, and `NotFoundError` is raised if no other is left. With `history`, older versions come back without it.
     `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
     """
     keys = await find_keys(connection, asked)
@@ -153,7 +154,7 @@ async def restore(
         if requests:
             begin(requests[0].key)
             outcomes = await files.restorer.restore(requests, progress)
-            if recursive:
+            if recursive or history:
                 done = [one for one, stored in zip(requests, outcomes, strict=True) if stored.error is None]
                 outcomes += [one async for one in _restore_older(connection, contents, done, progress) if one.error]
             for stored in outcomes:

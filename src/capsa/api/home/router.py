@@ -17,7 +17,7 @@ from capsa.api.home.running_node import no_node
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
 from capsa.core.control.adjustments import RouterReport, RouterSet, SetRouter, TellRouter
 from capsa.core.peers.port_mapping import WORDS, Outcome, State
-from capsa.errors import CapsaError, UnknownKindError, from_os_error
+from capsa.errors import CapsaError, NoSpaceError, UnknownKindError, from_os_error
 from capsa.runtime import Lane
 from capsa.stores.ownership import write_file
 
@@ -50,7 +50,8 @@ def apply_option(root: Path, map_port: bool) -> None:
     consent for the present router; `off` forgets that router."""
     if map_port:
         allowed_router(root)
-    write_settings(root, HomeSettings(map_port=map_port))
+    with suppress(NoSpaceError):  # a node starts on a full disk, too
+        write_settings(root, HomeSettings(map_port=map_port))
     if not map_port:
         with suppress(OSError):
             (root / ROUTER_FILE).unlink()

@@ -21,6 +21,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import PASSPHRASE_FILE_SIZE_MAX, SealedKeystore, passphrases_in_file
 from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from_os_error
 from capsa.runtime import Lane, Workers
+from capsa.stores.ownership import write_file
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
@@ -131,3 +132,19 @@ async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None
         write_settings(home.root, replace(HomeSettings(), passphrase_file="" if file is None else str(absolute(file))))
     if passphrase_file(home) != home.root / SAVED_FILE:
         (home.root / SAVED_FILE).unlink(missing_ok=True)
+
+
+async def save_passphrase(home: Home, passphrase: str) -> None:
+    """Write the passphrase into the home, and let the node open the keys with it."""
+    try:
+        await asyncio.to_thread(write_file, home.root / SAVED_FILE, passphrase.encode())
+    except OSError as error:
+        raise from_os_error(error, "The passphrase cannot be saved for backups") from None
+    await choose_passphrase_file(home, home.root / SAVED_FILE)
+
+
+async def renew_saved(home: Home, passphrase: str | None) -> bool:
+    """Have a saved passphrase follow its change or removal; return whether the home had one."""
+    if is_saved := passphrase_file(home) == home.root / SAVED_FILE:
+        await (choose_passphrase_file(home, None) if passphrase is None else save_passphrase(home, passphrase))
+    return is_saved

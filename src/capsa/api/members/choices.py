@@ -11,6 +11,7 @@ from capsa.api.home.node_status import ask_peers
 from capsa.client.members import publish
 from capsa.core.members.choices import time_after
 from capsa.core.members.statements import choose_copies, rename_device
+from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
 
 _ENOUGH: Final = 3
@@ -32,11 +33,18 @@ async def ask_copy_policy(connection: HomeConnection) -> CopyPolicy:
 
 
 async def set_copies(connection: HomeConnection, copies: int) -> CopyPolicy:
-    """Keep all the owner's files on so many other computers, stored ones too; a lower number deletes nothing."""
+    """Keep all the owner's files on so many other computers, stored ones too.
+
+    Raises `RefusedError` for more than offer space: files that are stored with that number would lack copies for good.
+    """
     home, roster = connection.home, await connection.roster()
     created = time_after(roster.ledger.copy_choices.get(home.owner, ()), connection.clock.now())
     choice = choose_copies(connection.keys.signing, home.network, copies, created=created)
-    if copies != roster.copy_rule(home.owner).usual:
+    before = await ask_copy_policy(connection)
+    if copies > max(1, before.copies, before.holders):
+        offers = count_of(before.holders, "other computer offers", "other computers offer")
+        raise RefusedError(f"Only {offers} space.", "Choose more copies when more members have joined.")
+    if copies != before.copies:
         await publish(connection.link, [choice])
     if (now := await ask_copy_policy(connection)).copies != copies:
         raise _not_taken()

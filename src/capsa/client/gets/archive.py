@@ -99,6 +99,12 @@ class Archiver:
         for data in self._layout.directory():
             yield data
 
+    def report(self, line: str) -> None:
+        """Say in the archive that something is not in it."""
+        self.left_out += 1
+        if len(self._report) < _REPORTED_MAX:
+            self._report.append(f"{line}\n")
+
     # --- reading
 
     async def _reads(
@@ -180,6 +186,5 @@ class Archiver:
     def _leave_out(self, version: VersionEntry, why: str) -> None:
         if self._large is not None:
             self._layout.abandon(self._large.member, self._large.written)
-        self._large, self._given_up, self.left_out = None, version, self.left_out + 1
-        if len(self._report) < _REPORTED_MAX:
-            self._report.append(f"{version.key.removeprefix(self._base)}: {why}\n")
+        self._large, self._given_up = None, version
+        self.report(f"{version.key.removeprefix(self._base)}: {why}")

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace as with_fields
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.core.claims import ClaimPart
 from capsa.core.members.statements import CopyChoice, Renaming, SignedBody
+
+if TYPE_CHECKING:  # `ls` needs the rule, and no claims
+    from capsa.core.claims import ClaimPart
 
 C = TypeVar("C", CopyChoice, Renaming)
 

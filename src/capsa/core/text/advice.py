@@ -21,6 +21,7 @@ _ON_THE_PAGE: Final = {
     r"Run 'capsa status' there[^.]*\.": "Open capsa on that computer.",
     r"Run 'capsa unpublish' first[^.]*\.": "Stop publishing it under Shared first.",
     r"^--folder names": "This names",
+    r"Run 'capsa resume .*": "Choose Bring my folders back.",
     r"Run the command again": "Try again",
     r"; to get them: capsa get .*": "; they are under Earlier days.",
     r": give --before and --after [^.]*\.": ", which are not run here.",

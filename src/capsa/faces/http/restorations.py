@@ -102,7 +102,9 @@ class Restorations:
         done = await self._client.restore_folder(key, into, in_place=home, at=at, overwrite=home, progress=count)
         made = done.snapshot.created if done.snapshot else None
         notes = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
-        notes += ["The newest backup is not whole, so the one before was used."] if done.newer else []
+        notes += ["The newest backup is not whole, so an earlier one was used."] if done.newer else []
+        if done.snapshot and done.snapshot.partial:
+            notes.append("Some files could not be read for this backup. Earlier days may have them.")
         self._note(
             key,
             state="failed" if done.failed else "done",

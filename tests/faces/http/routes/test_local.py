@@ -86,7 +86,11 @@ def test_backups_keep_their_way_to_the_keys_when_the_passphrase_changes(site):
     assert site.local("GET", "/local/backups").json["unattended"]
     assert site.local("DELETE", "/settings/unattended").status == 200
     assert not saved.exists()
-    assert put("passphrase", old="zwölf Boxer", new=None) == 200
+    (own := site.home.with_name("own")).write_text("zwölf Boxer")
+    write_settings(site.home, HomeSettings(passphrase_file=str(own)))
+    assert put("passphrase", old="zwölf Boxer", new="third one") == 200
+    assert (site.local("GET", "/local/backups").json["unattended"], own.read_text()) == (False, "zwölf Boxer")
+    assert put("passphrase", old="third one", new=None) == 200
 
 
 def test_programs_keep_the_hints_that_the_page_does_without(site):

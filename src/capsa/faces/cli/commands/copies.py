@@ -14,8 +14,7 @@ from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "It takes the place of the network's number, on all your computers. A higher one also holds for stored files and "
-    "snapshots: the nodes make the copies, and 'capsa wait' waits for them. A lower one deletes nothing. Without N, "
-    "shows the number."
+    "snapshots: the nodes make the copies, and 'capsa wait' waits for them. Without N, shows the number."
 )
 EXAMPLES: Final = (
     ("capsa copies", "show the number"),

@@ -7,6 +7,7 @@ from contextlib import closing
 from typing import Final
 
 from capsa.api.home.folder import Home
+from capsa.api.keystore.unattended import renew_saved
 from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.keystore.key_file import check_new_passphrase
@@ -45,6 +46,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     with closing(ThreadWorkers()) as workers:
         new = None if options.remove else await _new(options, screen, workers)
         await change_passphrase(home, before, entropy, new, workers)
+    await renew_saved(home, new)
     screen.document({"passphrase": not options.remove})
     screen.say(
         NO_PASSPHRASE

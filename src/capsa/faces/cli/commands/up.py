@@ -117,6 +117,7 @@ def settings_of(options: Namespace) -> HomeSettings:
         limit_upload=None if options.limit_upload is None else parse_rate_limit(options.limit_upload),
         limit_download=None if options.limit_download is None else parse_rate_limit(options.limit_download),
         lan=None if options.lan is None else options.lan == "on",
+        map_port=None if options.map_port is None else options.map_port == "on",
         http=None if options.http is None else check_http(options.http, "--http"),
         s3=None if options.s3 is None else check_http(options.s3, "--s3", S3_PORT),
         dav=None if options.dav is None else check_http(options.dav, "--dav", DAV_PORT),

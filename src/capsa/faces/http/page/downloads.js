@@ -2,7 +2,6 @@
 
 import { call, fileUrl } from "./api.js";
 import { h, notify, notifyProblem } from "./dom.js";
-import { count } from "./words.js";
 
 const EVERY_MS = 1000;
 const WAITING_MAX = 120; // looks at a download that the browser does not begin
@@ -20,5 +19,5 @@ export async function download(entries, options = {}) {
   }
   const lasting = { kind: "bad", seconds: 86400 };
   if (made.state === "failed") notify(`${made.name} broke off: ${made.problem}`, { ...lasting, label: "Download the rest", action: () => download(entries, { ...options, lenient: true }).catch(notifyProblem) });
-  else if (made.left_out) notify(`${made.name} lacks ${count(made.left_out, "file")}. A text in it says which, and why.`, lasting);
+  else if (made.left_out) notify(`${made.name} is not whole. A text in it says what is missing, and why.`, lasting);
 }

@@ -1,9 +1,9 @@
 // One's own files, and what can be done with them.
 
-import { call, recentStatus } from "./api.js";
+import { call } from "./api.js";
+import { backupAround } from "./backedup.js";
 import { h } from "./dom.js";
 import { download } from "./downloads.js";
-import { bare } from "./entries.js";
 import { hashOf } from "./filerow.js";
 import { viewOf } from "./folder.js";
 import { icon as draw } from "./icons.js";
@@ -28,12 +28,10 @@ export const { show, move, folder } = viewOf({
 
 // Say if a folder is a backup, or if others see it.
 async function notes(prefix) {
-  const [{ kept, backups }, { albums }] = await Promise.all([recentStatus(), call("GET", "/albums")]);
-  const around = (some) => some.find(({ key }) => prefix.startsWith(`${bare(key)}/`));
-  const backup = around([...kept, ...backups.filter(({ state }) => state === "elsewhere")]);
-  const album = around(albums.filter(({ own }) => own));
+  const [backup, { albums }] = await Promise.all([backupAround([prefix]), call("GET", "/albums")]);
+  const album = albums.find(({ own, key }) => own && prefix.startsWith(`${key}/`));
   return [
-    backup && h("p", {}, draw("shield"), h("span", {}, "A ", h("a", { href: "#/backups/" }, "backup"), ` of a folder on ${backup.computer ? `“${backup.computer}”` : "this computer"}. What you change here does not reach that folder.`)),
+    backup && h("p", {}, draw("shield"), h("span", {}, "A ", h("a", { href: "#/backups/" }, "backup"), ` of a folder on ${backup.where}. Change the files there, and the backup follows.`)),
     album && h("p", {}, draw("people"), h("span", {}, "All members see this, in the album ", h("a", { href: "#/shared/" }, album.name), ".")),
   ].filter(Boolean);
 }

@@ -1,6 +1,7 @@
 // One folder at a time, or what a search finds: of one's own files, or of the others' albums.
 
 import { call, keyPath } from "./api.js";
+import { askInBackup } from "./backedup.js";
 import { openDetails } from "./details.js";
 import { ask, askText, button, empty, h, iconButton, notifyProblem, openDialog } from "./dom.js";
 import { download } from "./downloads.js";
@@ -243,7 +244,9 @@ class Folder {
   }
 
   async remove(entries) {
-    if (entries.some((entry) => entry.folder && !entry.empty) && !(await ask(`Remove ${nameOf(entries)}?`, "Folders are removed with all that is in them. For about 30 days, you can take it back from Removed.", "Remove", { danger: true }))) return;
+    const agreed = await askInBackup(entries, "Remove").catch(() => null); // if the node is away, the removal says so
+    if (agreed === false) return;
+    if (!agreed && entries.some((entry) => entry.folder && !entry.empty) && !(await ask(`Remove ${nameOf(entries)}?`, "Folders are removed with all that is in them. For about 30 days, you can take it back from Removed.", "Remove", { danger: true }))) return;
     const gone = (keys) => {
       if (keys.includes(this.prefix)) return this.act("up");
       this.entries.remove(keys);

@@ -1,6 +1,7 @@
 // Rename files and folders, and move them: by a dialog, or by dragging them onto a folder.
 
 import { call, Problem } from "./api.js";
+import { askInBackup } from "./backedup.js";
 import { chooseStored } from "./chooser.js";
 import { askText, meanwhile, notify, notifyProblem } from "./dom.js";
 import { bare, nameOf, parentOf } from "./entries.js";
@@ -23,6 +24,7 @@ async function moveAll(pairs) {
 }
 
 export async function rename(entry) {
+  if (await askInBackup([entry], "Rename") === false) return;
   const name = await askText("Rename", "New name", "Rename", entry.name);
   if (name.includes("/")) throw new Problem({ title: "A name cannot have a slash." });
   if (name && name !== entry.name) await meanwhile(`Renaming ${entry.name} …`, moveAll([[bare(entry.key), parentOf(entry.key) + name]]));
@@ -30,6 +32,7 @@ export async function rename(entry) {
 
 // Move entries into a folder; without one, ask for it.
 export async function move(entries, folder = null) {
+  if (await askInBackup(entries, "Move") === false) return;
   const what = nameOf(entries);
   folder ??= await chooseStored(`Move ${what}`, "Move here", parentOf(entries[0].key), new Set(entries.map(({ key }) => key)));
   const pairs = entries.filter(({ key }) => parentOf(key) !== folder).map(({ key, name }) => [bare(key), folder + name]);

@@ -12,7 +12,7 @@ import { openRestore } from "./restore.js";
 import { Rows } from "./rows.js";
 import { TimeLine } from "./timeline.js";
 import { openViewer } from "./viewer.js";
-import { count, dayAndTime, dayInFull } from "./words.js";
+import { count, dayInFull } from "./words.js";
 
 export const title = "Earlier days";
 export const part = "files";
@@ -176,7 +176,7 @@ class Past {
   // Have today what was there then; what came later stays. A backup follows its folder, so that is restored instead.
   async bringBack(key, name) {
     const [{ kept }, { local }] = await Promise.all([call("GET", "/status"), call("GET", "/to-do")]);
-    if (local && kept.some((one) => key.startsWith(`${one.key}/`))) return openRestore(bare(key), { home: true, at: this.at, when: dayAndTime(this.days[this.index].created) }).catch(notifyProblem);
+    if (local && kept.some((one) => key.startsWith(`${one.key}/`))) return openRestore(bare(key), { home: true, snapshot: this.days[this.index] }).catch(notifyProblem);
     const folder = !key || key.endsWith("/");
     const when = dayInFull(this.days[this.index].created);
     if (folder && !(await ask(`Bring ${key ? name : "everything"} back?`, `All files in it will be as they were on ${when}. What you added later stays, and so do today's versions.`, "Bring back"))) return;

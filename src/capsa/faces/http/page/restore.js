@@ -3,17 +3,19 @@
 import { call } from "./api.js";
 import { chooseLocal } from "./chooser.js";
 import { askForm, choice, h } from "./dom.js";
-import { count, size } from "./words.js";
+import { count, dayAndTime, size } from "./words.js";
 
-// `at` is a snapshot, `when` its time in words. It can go `home` if it is backed up from this computer.
-export async function openRestore(key, { home, at = null, when = "" }) {
+// Restore what a `snapshot` shows, by default the newest. It can go `home` if it is backed up from this computer.
+export async function openRestore(key, { home, snapshot }) {
+  const made = snapshot ?? (await call("GET", "/snapshots")).snapshots.findLast(({ prefix, name }) => prefix === key && !name);
+  if (!made) throw new Error(`${key} has no finished backup yet. What is stored so far is under Files.`);
   const where = !home ? "other" : await askForm(`Restore ${key}`, "Restore", (values) => values.where,
-    h("p", {}, `It comes back as it was ${when ? `on ${when}` : "at the last backup. For a file that was deleted before that, go to Earlier days"}.`),
+    h("p", {}, `It comes back as it was on ${dayAndTime(made.created)}.`, !snapshot && " For a file that was deleted before that, go to Earlier days."),
     choice("radio", "where", "To where it was", "Files that differ now are stored under Files first, then replaced. What you added since stays.", { value: "home", checked: true }),
     choice("radio", "where", "Into another folder", "No file on this computer is replaced.", { value: "other" }));
   const into = where === "other" ? await chooseLocal(`Restore ${key} into`, "Restore here") : null;
   if (where !== "home" && !into) return;
-  await call("POST", "/local/backups/restore", { key, at, into });
+  await call("POST", "/local/backups/restore", { key, at: made.id, into });
   location.hash = "#/backups/";
 }
 
@@ -24,5 +26,5 @@ export function jobLines({ state, progress, problem, notes }) {
     done: () => h("p", { class: "good" }, progress.files ? `Restored ${count(progress.files, "file")} to ${progress.folder}.` : `${progress.folder} was as in the backup already.`),
     failed: () => h("p", { class: "bad" }, problem),
   }[state]();
-  return [line, ...notes.map((note) => h("p", { class: "note" }, note))];
+  return [line, progress?.made && h("p", { class: "note" }, `From the backup of ${dayAndTime(progress.made)}.`), ...notes.map((note) => h("p", { class: "note" }, note))];
 }

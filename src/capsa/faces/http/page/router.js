@@ -19,7 +19,8 @@ export function routerButtons({ map_port: wanted, state }) {
     dispatchEvent(new Event("capsa:changed"));
   });
   const asking = { off: "Ask the router", failed: "Try again", elsewhere: "Use this router instead" }[state];
-  return [asking && turn(asking, true), wanted && turn("Stop asking the router", false)];
+  // To try again is no consent: the computer may be at another router by now.
+  return [asking && turn(asking, state === "failed" ? undefined : true), wanted && turn("Stop asking the router", false)];
 }
 
 export const askHost = (host) => askForm("A name for this house", "Save", (values) => call("PUT", "/router", { host: values.host.trim() }),

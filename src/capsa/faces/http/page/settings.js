@@ -43,7 +43,7 @@ const space = ({ capacity, used, free }, { copies, holders, suggested }) => grou
     `This disk has ${size(free)} free. Give about as much as you store yourself, for each of your copies. If you give less than is used, nothing is deleted before it is safe elsewhere.`,
     "Gigabytes", { type: "number", min: 0, step: "any", value: Number((capacity / 1e9).toPrecision(4)) }, (value) => change({ capacity: Math.round(value * 1e9) })),
   single("Copies of your files", `On ${count(copies, "other computer")}, besides this one.${suggested > copies ? ` ${suggested} would be safer.` : ""}`,
-    `${count(holders, "other computer offers", "other computers offer")} space. More copies are also made of all that you have stored. A lower number deletes none.`,
+    `${count(holders, "other computer offers", "other computers offer")} space. More copies are also made of all that you have stored.`,
     "Other computers", { type: "number", min: 1, max: 64, value: Math.max(suggested, 1) }, (value) => call("PUT", "/settings/copies", { copies: Number(value) })));
 
 const line = ({ limit_upload: limit, paused_until: paused }, router) => group("Internet",

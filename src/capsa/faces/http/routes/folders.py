@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 from starlette.responses import Response, StreamingResponse
 
 from capsa.api.desktop.archives import Archive, find_archive
-from capsa.api.desktop.bin_rows import BinRows, TakenBack, list_rows, take_back
+from capsa.api.desktop.bin_rows import BinRows, TakenBack, list_rows, take_back, undo_removal
 from capsa.errors import BusyError, CapsaError, NotFoundError
 from capsa.faces.http.operations import Call, Confidential, Routes
 from capsa.faces.http.routes.files import content_headers
@@ -135,6 +135,12 @@ class Row(Struct, frozen=True):
     key: str
 
 
+class RemovedKeys(Struct, frozen=True):
+    """Files that a removal has named."""
+
+    keys: tuple[str, ...]
+
+
 @routes.add("GET", "/api/v1/bin")
 async def get_bin(call: Call, query: InBin) -> BinRows:
     """List removed files, a removed folder as one."""
@@ -145,3 +151,9 @@ async def get_bin(call: Call, query: InBin) -> BinRows:
 async def restore_row(call: Call, body: Row) -> TakenBack:
     """Restore a file or a folder, with all versions."""
     return await take_back(await call.connection(), body.key)
+
+
+@routes.add("POST", "/api/v1/bin/undo")
+async def undo(call: Call, body: RemovedKeys) -> TakenBack:
+    """Undo a removal."""
+    return await undo_removal(await call.connection(), body.keys)
