@@ -128,6 +128,16 @@ async def test_two_households_join_and_a_card_joins_them_again(world, people):
     people.type("Ben", "put song")
 
 
+async def test_an_inviter_whose_router_refuses_calls_on_the_joiner(world, people):
+    people.settle("Ann", world.house(["upnp"], refuses=True))
+    people.settle("Ben", world.house(), invited_by="Ann")
+    async with people.client("Ann") as ann, people.client("Ben") as ben:
+        assert not (await ben.status()).admitted
+        assert await ann.use_card(await ben.card()) == ["Ben"]
+    (people.walker.machines["Ben"].folder / "song").write_bytes(noise(200_000))
+    people.type("Ben", "put song")
+
+
 async def test_the_same_command_in_a_cafe_is_no_consent(world, people):
     home, cafe = world.house(), world.house()
     people.settle("Ann", home)

@@ -369,6 +369,16 @@ class Gossiper(Component):
             return False
         return all(self._leads.isdisjoint(self._members.addresses(node)) for node in self._members.others())
 
+    async def call_on(self, node: NodeId, addresses: Sequence[str]) -> bool:
+        """Dial a node that may wait to be admitted, and cannot reach this one; return whether it is connected then."""
+        async with asyncio.TaskGroup() as group:
+            dials = {group.create_task(self._dial(address)) for address in addresses}
+            while dials and node not in self._pool.sessions:
+                _, dials = await asyncio.wait(dials, return_when=asyncio.FIRST_COMPLETED)
+            for dial in dials:
+                dial.cancel()
+        return node in self._pool.sessions
+
     async def _dial(self, address: str) -> None:
         try:
             session = await self._pool.meet(address)

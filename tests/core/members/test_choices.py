@@ -3,6 +3,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.members.choices import time_after
+from capsa.core.members.member_list import list_members
 from capsa.core.members.statements import choose_copies, rename_device
 from tests.core.cast import NOW, Cast
 
@@ -28,3 +29,4 @@ def test_only_its_owner_renames_a_computer():
     for created, (signer, name) in enumerate((("ann", "attic"), ("ann", "cellar"), ("ben", "mine"))):
         cast.statements.append(rename_device(cast.key(signer), cast.network, cast.node("ann"), name, created=created))
     assert cast.roster().device_name(cast.node("ann")) == "cellar"
+    assert list_members(cast.roster())[0].devices[0].name == "cellar"

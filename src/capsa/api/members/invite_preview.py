@@ -116,23 +116,23 @@ async def _serve_nothing(session: Session, message: Message, payload: memoryview
 
 def explain_silence(name: str, addresses: Sequence[str]) -> tuple[str, str]:
     """Return why no member answers at these addresses, and what to do, for people who know no addresses."""
-    relay = (
-        f"Or let {name} first invite a third computer that both of you can reach, such as a friend's, and then you: it "
-        "passes everything on, and sees only encrypted bytes."
+    way = (
+        f"From another house, {name} lets capsa ask the router, under Settings, and sends a new invite. If that router "
+        "refuses, join all the same, and let capsa ask yours."
     )
     if not addresses:
         return (
             "The computers of this network cannot be reached from outside.",
-            f"Ask {name} to let theirs accept connections. {relay}",
+            f"Ask {name} to let theirs accept connections. {way}",
         )
     if not any(map(_is_public, addresses)):
         return (
             f"The computer of {name} can only be reached from its own house, and it does not answer from here.",
-            f"In the same house, check that it is on, and that both use the same network. {relay}",
+            f"In the same house, check that it is on, and that both use the same network. {way}",
         )
     return (
         f"The computer of {name} does not answer.",
-        f"Ask {name} whether it is on and capsa runs there. If it is, a router in between lets nothing in. {relay}",
+        f"Ask {name} whether it is on and capsa runs there. If it is, a router in between lets nothing in. {way}",
     )
 
 

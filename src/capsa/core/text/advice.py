@@ -20,6 +20,7 @@ _ON_THE_PAGE: Final = {
     r"take it out of capsa\.toml": "stop its backup under Backups",
     r"Run 'capsa status' there[^.]*\.": "Open capsa on that computer.",
     r"Run 'capsa unpublish' first[^.]*\.": "Stop publishing it under Shared first.",
+    r"Run 'capsa up' here while a member's node runs\.": "Leave this computer on, and see First steps.",
     r"^--folder names": "This names",
     r"Run 'capsa resume .*": "Choose Bring my folders back.",
     r"Run the command again": "Try again",

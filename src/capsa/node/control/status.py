@@ -167,7 +167,10 @@ class StatusHandlers(Component):
         if self._peers.mapper is not None:  # an invite made right after the start needs the outer address
             await self._peers.mapper.settle()
         members = self._peers.members
-        return q.ContactsReply(tuple(contacts(members, self._config.node)), members.founding), ()
+        lines = contacts(members, self._config.node)
+        if not members.admitted and not lines and self._peers.listeners.outer:  # so that a member can call on a joiner
+            lines = [q.ContactLine(self._config.node, self._config.owner, self._peers.listeners.advertised())]
+        return q.ContactsReply(tuple(lines), members.founding), ()
 
     async def _transfers(self, session: Session, message: q.Transfers, payload: memoryview) -> Answer:
         totals = self._replication.transfers.tallies().items()

@@ -35,7 +35,7 @@ function warnings(here, toDo, node) {
   const warning = (text, label, work) => h("div", { class: "sheet heed" }, draw("warning"), h("p", {}, text), label && button(label, doing(work)));
   return [
     here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was meant", () => call("POST", "/local/backups/meant")),
-    active && !here.unattended && warning("Backups stop while your keys are locked.", "Let capsa open my keys …", allowUnattended),
+    active && !here.unattended && warning("Backups will stop when your keys lock.", "Let capsa open my keys …", allowUnattended),
     active && !toDo.starts_alone && (toDo.can_start_alone ? warning("Backups are made only while capsa runs.", "Start with this computer", () => call("POST", "/service", { node }))
       : warning("Backups are made only while capsa runs. Open it whenever you start this computer.")),
   ];
@@ -49,7 +49,7 @@ const waysBack = (key, local, home) => [
   local && button("Restore …", doing(() => openRestore(key, { home })), { picture: "again", "aria-label": `Restore … ${key}` }),
 ];
 
-function card(backup) {
+function card(backup, index, all) {
   const { key, folder: path, state } = backup;
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${key}`, ...options });
   const stop = async () => await ask(`Stop backing up ${key}?`, "What is stored stays, with its earlier days. The folder on this computer is not touched.", "Stop", { danger: true }) && call("POST", "/local/backups/stop", { path });
@@ -57,7 +57,7 @@ function card(backup) {
   return sheet("folder", h("a", { href: hashOf(`${key}/`) }, key), h("p", { class: "quiet" }, path),
     h("p", {}, lastOf(backup), ` ${now}`),
     backup.problem !== "" && state !== "stopped" && h("p", { class: "bad" }, backup.problem),
-    h("p", { class: "note" }, backup.keeps),
+    h("p", { class: "note" }, backup.keeps === all[index - 1]?.keeps ? `Deleted files stay as long as in ${all[index - 1].key}.` : backup.keeps),
     h("p", { class: "actions" },
       state === "stopped" ? act("Go on", () => add(path)) : act("Back up now", () => call("POST", "/local/backups/run", { key }), { picture: "upload", disabled: state !== "idle" }),
       backup.last && waysBack(key, true, true), state !== "stopped" && act("Stop …", stop, { look: "plain" })));

@@ -7,7 +7,7 @@ import { count, dayAndTime, size } from "./words.js";
 
 const LOOKS = { added: ["plus", "Added"], removed: ["minus", "Removed"], changed: ["again", "Changed"] };
 
-// Open a list of what differs in a folder between one of the `days` and another, at first today.
+// Open a list of what differs in a folder between one of the `days` and another, at first today; for the newest, the one before.
 export function openChanges(folder, days, index) {
   const told = h("p", { role: "status" });
   const list = h("ul", { class: "changes" });
@@ -17,6 +17,7 @@ export function openChanges(folder, days, index) {
     days.map((_, place) => place).reverse().filter((place) => place !== index).map((place) => h("option", { value: place }, label(place))));
   openDialog(`What changed in ${folder ? folder.slice(0, -1) : "all files"}`,
     h("div", { class: "between" }, h("label", { for: "other-day" }, `Between ${label(index)} and`), other), told, list, more);
+  if (index > 0 && index === days.length - 1) other.value = index - 1;
   let loading;
 
   async function load(from = "") {

@@ -2,6 +2,7 @@
 
 import { icon } from "./icons.js";
 
+const NOTICES_MAX = 2;
 const SLOW_MS = 300;
 
 let dialogs = 0;
@@ -41,6 +42,7 @@ export function notify(text, { label, action, kind = "", seconds = action ? 20 :
   if (action) notice.append(button(label, () => { end(); action(); }, { look: "plain" }));
   notice.append(iconButton("close", "Close this message", end));
   notices.append(notice);
+  for (const older of [...notices.querySelectorAll(":scope > :not(.bad, .busy)")].slice(0, -NOTICES_MAX)) older.remove();
   setTimeout(end, seconds * 1000);
   return end;
 }
@@ -51,7 +53,7 @@ export const notifyProblem = (problem) => notify(sentences(problem), { kind: "ba
 // Say something until a promise is kept or broken, unless that is at once; return the promise.
 export function meanwhile(text, work) {
   let end = () => {};
-  const slow = setTimeout(() => { end = notify(text, { seconds: 86400 }); }, SLOW_MS);
+  const slow = setTimeout(() => { end = notify(text, { kind: "busy", seconds: 86400 }); }, SLOW_MS);
   return work.finally(() => { clearTimeout(slow); end(); });
 }
 

@@ -14,13 +14,13 @@ export const remember = (change) => localStorage.setItem("first-steps", JSON.str
 // A field for `typed[id]`.
 export const nameField = (id, label, note, attributes) => h("div", {},
   h("label", { for: id, class: "asked" }, label),
-  h("input", { id, value: typed[id] ?? "", required: true, maxlength: NAME_MAX, oninput: (event) => remember({ [id]: event.target.value }), ...attributes }),
+  h("input", { id, value: typed[id] ?? "", required: true, pattern: ".*\\S.*", title: "A name needs more than spaces.", maxlength: NAME_MAX, oninput: (event) => remember({ [id]: event.target.value }), ...attributes }),
   h("p", { class: "note" }, note));
 
 // `make(settings)` makes the home; it returns false if it did not, and has shown why.
 export function form(label, known, make, ...fields) {
   const passphrase = h("input", { id: "passphrase", type: "password", autocomplete: "off", "aria-describedby": "passphrase-note" });
-  const space = h("input", { id: "space", type: "number", min: 0, step: "any", required: true, value: typed.space ?? known.capacity / 1e9, "aria-describedby": "space-note", oninput: () => remember({ space: space.value }) });
+  const space = h("input", { id: "space", type: "number", min: 0, max: 1e7, step: "any", required: true, value: typed.space ?? known.capacity / 1e9, "aria-describedby": "space-note", oninput: () => remember({ space: space.value }) });
   const wrong = h("p", { class: "wrong", role: "alert" });
   const go = h("button", { class: "primary" }, label);
 

@@ -27,6 +27,7 @@ export async function rename(entry) {
   if (await askInBackup([entry], "Rename") === false) return;
   const name = await askText("Rename", "New name", "Rename", entry.name);
   if (name.includes("/")) throw new Problem({ title: "A name cannot have a slash." });
+  if (name === "." || name === "..") throw new Problem({ title: "A name needs more than one or two dots." });
   if (name && name !== entry.name) await meanwhile(`Renaming ${entry.name} …`, moveAll([[bare(entry.key), parentOf(entry.key) + name]]));
 }
 

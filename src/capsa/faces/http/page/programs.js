@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { ask, askForm, button, choice, field, h, openDialog } from "./dom.js";
+import { copyText } from "./inviting.js";
 import { day } from "./words.js";
 
 const RIGHTS = { read: "Read files", add: "Add files", delete: "Rename and remove files" };
@@ -20,7 +21,7 @@ export async function makeKey() {
   const dialog = openDialog(`The key ${made.name}`, h("p", {}, "Give these to the program. The secret is shown only now."),
     shown("id", "User name", made.id), shown("secret", "Secret", made.secret), shown("http", "Address for HTTP", `${location.origin}/api/v1/files`), shown("s3", "Address for S3", made.s3), shown("dav", "Address for WebDAV", made.dav),
     !made.s3 && !made.dav && h("p", { class: "note" }, "S3 and WebDAV are off on this computer. The manual says how to switch them on."),
-    h("footer", {}, button("Done", () => dialog.close(), { look: "primary" })));
+    h("footer", {}, button("Copy the secret", () => copyText(made.secret, dialog.querySelector("[name=secret]"))), button("Done", () => dialog.close(), { look: "primary" })));
 }
 
 export const removeKey = async ({ name, id }) =>

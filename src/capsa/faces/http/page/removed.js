@@ -1,9 +1,11 @@
 // What was removed and can still be taken back. A folder is one row, which opens.
 
 import { call } from "./api.js";
+import { backupAround } from "./backedup.js";
 import { button, empty, h, notify, notifyProblem } from "./dom.js";
 import { bare } from "./entries.js";
 import { icon as draw } from "./icons.js";
+import { pastHash } from "./filerow.js";
 import { takeBack } from "./removing.js";
 import { ago, count, size, span } from "./words.js";
 
@@ -25,7 +27,7 @@ export async function show(folder, main, after = "") {
 
   async function back({ target }, key) {
     target.disabled = true;
-    await takeBack(key).then((now) => notify(now === bare(key) ? `${now} is back.` : `${bare(key)} is back as ${now}, since its name is in use.`), notifyProblem);
+    await takeBack(key).then((now) => tellBack(key, now)).catch(notifyProblem);
     await show(folder, main);
   }
 
@@ -40,4 +42,12 @@ export async function show(folder, main, after = "") {
       row.state === "gone" ? h("span", { class: "quiet" }, "gone") : button("Take back", (event) => back(event, row.key), { "aria-label": `Take back ${name}` }));
   })));
   if (next) main.append(h("p", { class: "actions" }, button("Show the next ones", () => show(folder, main, next).catch(notifyProblem))));
+}
+
+async function tellBack(key, now) {
+  const back = now === bare(key) ? `${now} is back.` : `${bare(key)} is back as ${now}, since its name is in use.`;
+  const backup = await backupAround([key]);
+  if (!backup) return notify(back);
+  return notify(`${back} That is under Files only, until the next backup. To have it on the disk again, restore it from an earlier day.`,
+    { label: "Earlier days", action: () => { location.hash = pastHash(`${backup.key}/`); } });
 }

@@ -27,9 +27,9 @@ export const askHost = (host) => askForm("A name for this house", "Save", (value
   h("p", {}, "If both houses get a new address in one night, they lose each other. A name that follows the address prevents that: many routers offer one, as “dynamic DNS”."),
   field("host", "Host name", { value: host, placeholder: "home.example.net", spellcheck: "false", autofocus: true }));
 
-export const pasteCard = () => askForm("Find a member again", "Connect", async ({ card }) => {
+export const pasteCard = () => askForm("Find a member", "Connect", async ({ card }) => {
   const { reached } = await call("POST", "/card", { card });
   if (!reached.length) throw new Error("No member answers at the addresses on this card. capsa keeps trying them.");
   notify(`Connected to ${new Intl.ListFormat("en").format(reached)}.`);
-}, h("p", {}, "If a member's computer is on, but seems off here, its address may have changed. Ask for the contact card on their Network page."),
+}, h("p", {}, "If a member's computer is on, but seems off here, its address may have changed. Or somebody whom you invited cannot reach you. Ask for the contact card on their Network page."),
 h("label", { for: "card" }, "Their contact card"), h("textarea", { id: "card", name: "card", class: "mono", required: true, spellcheck: "false", autofocus: true }));

@@ -41,14 +41,14 @@ export async function show(_place, main) {
 const space = ({ capacity, used, free }, { copies, holders, suggested }) => group("Space and copies",
   single("Space for the others", `Up to ${size(capacity)}; they use ${used ? size(used) : "none yet"}.`,
     `This disk has ${size(free)} free. Give about as much as you store yourself, for each of your copies. If you give less than is used, nothing is deleted before it is safe elsewhere.`,
-    "Gigabytes", { type: "number", min: 0, step: "any", value: Number((capacity / 1e9).toPrecision(4)) }, (value) => change({ capacity: Math.round(value * 1e9) })),
+    "Gigabytes", { type: "number", min: 0, max: 1e7, step: "any", value: Number((capacity / 1e9).toPrecision(4)) }, (value) => change({ capacity: Math.round(value * 1e9) })),
   single("Copies of your files", `On ${count(copies, "other computer")}, besides this one.${suggested > copies ? ` ${suggested} would be safer.` : ""}`,
     `${count(holders, "other computer offers", "other computers offer")} space. More copies are also made of all that you have stored.`,
     "Other computers", { type: "number", min: 1, max: 64, value: Math.max(suggested, 1) }, (value) => call("PUT", "/settings/copies", { copies: Number(value) })));
 
 const line = ({ limit_upload: limit, paused_until: paused }, router) => group("Internet",
   single("Upload limit", limit ? `${Number((limit * 8e-6).toPrecision(3))} Mbit/s` : "None.", "A limit leaves room for calls and films. Leave it empty for none.",
-    "Megabits a second", { type: "number", min: 0, step: "any", required: false, value: limit ? Number((limit * 8e-6).toPrecision(3)) : "" }, (value) => change({ limit_upload: Math.round(value * 125000) })),
+    "Megabits a second", { type: "number", min: 0.16, max: 1e6, step: "any", required: false, value: limit ? Number((limit * 8e-6).toPrecision(3)) : "" }, (value) => change({ limit_upload: Math.round(value * 125000) })),
   paused ? row("Pause", h("p", { class: "warn" }, `No copies are sent until ${dayAndTime(paused)}.`), act("Go on now", () => change({ pause: 0 })))
     : row("Pause", "Send no copies for a while.", PAUSES.map((hours) => act(count(hours, "hour"), () => change({ pause: hours * 3600 }), { "aria-label": `Pause for ${count(hours, "hour")}` }))),
   row("Router", routerLines(router), routerButtons(router)),
@@ -59,7 +59,7 @@ const computer = ({ name, passphrase, place }) => group("This computer",
   passphrase ? row("Passphrase", "It protects your keys on this disk.", act("Remove …", removePassphrase, { look: "plain", "aria-label": "Remove … Passphrase" }), act("Change …", () => changePassphrase(true), { "aria-label": "Change … Passphrase" }))
     : row("Passphrase", "None: anyone who can read this disk can read your files.", act("Set one …", () => changePassphrase(false))),
   passphrase && (place ? row("Keys for backups", `capsa opens them by itself, from ${place === "file" ? "a file" : "the keychain"}.`, act("Do not allow", () => call("DELETE", "/settings/unattended")))
-    : row("Keys for backups", "Backups stop while your keys are locked.", act("Let capsa open them …", allowUnattended))),
+    : row("Keys for backups", "Backups will stop when your keys lock.", act("Let capsa open them …", allowUnattended))),
   row("Phone", "Open this page on a phone in the house.", act("Let a phone in", letPhoneIn)),
   row("First steps", "Your recovery words, and starting with this computer.", h("a", { class: "button", href: "#/welcome/", "aria-label": "Open the first steps" }, "Open")));
 
@@ -71,9 +71,9 @@ export function suggestCopies(place) {
     const better = suggested > Math.max(copies, Number(localStorage.getItem(DECLINED))) ? suggested : 0;
     if (better === shown) return;
     shown = better;
-    place.replaceChildren(!better ? "" : h("div", { class: "sheet actions" }, `${count(holders, "other computer")} can keep your files now. You use ${copies || "none"} for each file.`,
+    place.replaceChildren(!better ? "" : h("div", { class: "sheet actions" }, `${count(holders, "other computer")} can keep your files now. So far, each file is copied to ${copies || "none"} of them.`,
       h("div", { class: "actions" }, act("No, thanks", () => localStorage.setItem(DECLINED, better), { look: "plain" }),
-        act(`Use ${better}`, () => call("PUT", "/settings/copies", { copies: better }), { look: "primary" }))));
+        act(`Copy to ${better}`, () => call("PUT", "/settings/copies", { copies: better }), { look: "primary" }))));
   }
   addEventListener("capsa:changed", look);
   follow("/events", ["node"], look, look);

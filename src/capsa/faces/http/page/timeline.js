@@ -19,6 +19,7 @@ export class TimeLine {
     Object.assign(this, { days, go });
     const last = days.length - 1;
     const first = dateOf(days[0].created);
+    const end = first === dateOf(days[last].created) ? timeOf : day;
     this.heading = h("h2", {}, "");
     this.about = h("p", { class: "quiet" });
     this.slider = h("input", { type: "range", min: 0, max: last, "aria-label": "Move through the days", oninput: () => this.slide() });
@@ -28,7 +29,7 @@ export class TimeLine {
     this.element = h("div", { class: "line" },
       h("div", { class: "when" }, icon("clock"), h("div", { role: "status" }, this.heading, this.about),
         h("div", { class: "steps" }, this.before, this.field, this.behind)),
-      last > 0 && h("div", { class: "slide" }, this.slider, h("div", { class: "ends quiet", "aria-hidden": "true" }, h("span", {}, day(days[0].created)), h("span", {}, day(days[last].created)))));
+      last > 0 && h("div", { class: "slide" }, this.slider, h("div", { class: "ends quiet", "aria-hidden": "true" }, h("span", {}, end(days[0].created)), h("span", {}, end(days[last].created)))));
   }
 
   // Say which day is shown.

@@ -1,6 +1,7 @@
 // What is left to do in a new home. Each part looks for itself whether it is done, so that a reload goes on from there.
 
 import { call, fileUrl } from "./api.js";
+import { openCard } from "./card.js";
 import { button, h, notifyProblem } from "./dom.js";
 import { icon as draw } from "./icons.js";
 import { forgetInvite, showInvite } from "./inviting.js";
@@ -86,7 +87,7 @@ function people() {
     const next = `${now} ${known.others.length} ${known.router.addresses}`;
     if (next !== state) {
       if (now === "together" || state) forgetInvite(); // it was used, or has another address
-      if (now === "waiting") invite.replaceChildren();
+      if (now === "waiting") invite.replaceChildren(...(known.router.state === "open" ? callBack() : []));
       else if (now === "alone") showInvite(invite);
       else showInvite(invite, "Invite another person", "");
       state = next;
@@ -94,6 +95,12 @@ function people() {
     return now === "together";
   } };
 }
+
+// The way in when only this house can be reached.
+const callBack = () => [
+  h("p", {}, "Is their computer on, and nothing happens? Send them your contact card. They choose Paste a card under Network, and their computer calls yours."),
+  button("Contact card", openCard),
+];
 
 function firstFile() {
   const text = h("p", { role: "status" });
