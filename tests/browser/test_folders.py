@@ -48,7 +48,7 @@ def test_a_selection_is_downloaded_dragged_and_moved_back(site, open_page):
     press(page, "Undo")
     store(site, "a.txt")
     row.drag_to(page.get_by_label("Folders").get_by_role("link", name="Files"))
-    expect(page.get_by_text("a.txt exists already.")).to_be_visible()
+    expect(page.get_by_text("a.txt is stored already, with other content.")).to_be_visible()
     assert site.file("GET", "a.txt").body == b"a.txt"
 
 
@@ -136,14 +136,16 @@ def test_settings_are_changed_and_a_refusal_keeps_the_dialog(site, open_page):
         page.get_by_role("main").get_by_text(shown).wait_for()
     assert (read_settings(site.home).capacity, read_settings(site.home).limit_upload) == (2_500_000_000, 10**6)
     press(page, "Pause for 4 hours", "Go on now", "Set one …")
-    page.keyboard.type("correct horse\tcorrect hose\n")
+    page.keyboard.type("correct horse")
+    page.get_by_label("The same again").press_sequentially("correct hose\n")
     expect(page.get_by_role("alert")).to_have_text("The two new passphrases differ.")
     check_accessible(page)
     page.get_by_label("The same again").fill("correct horse")
     press(page, "Save")
     page.get_by_text("The new passphrase is set.").wait_for()
     press(page, "Make a key …")
-    page.keyboard.type("scanner\tscans\n")
+    page.keyboard.type("scanner")
+    page.get_by_label("The only folder").press_sequentially("scans\n")
     secret = page.get_by_label("Secret").input_value()
     check_accessible(page)
     assert site.ask("PUT", "/api/v1/files/scans/a", b"", {"Authorization": f"Bearer {secret}"}).status != 401

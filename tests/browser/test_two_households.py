@@ -20,14 +20,14 @@ from tests.walks.routers import internet
 pytestmark = pytest.mark.big
 PATIENCE_MS = 180_000
 PASSPHRASE = "correct horse"
-PHOTOS = {f"IMG_{number:04}.jpg": number for number in range(1, 14)} | {'<b>us & "them".jpg': 0}
+PHOTOS = {f"IMG_{number:04}.jpg": number for number in range(1, 14)} | {'us <b>& "them".jpg': 0}
 
 
 def test_they_back_up_share_an_album_and_outlive_a_computer(tmp_path, playwright):
     with internet(tmp_path) as world, ExitStack() as stack, ExitStack() as until_lost:
         anns_house, bens_house = world.house(["upnp"]), world.house(["pcp"])
         laptop, desktop = anns_house.computer("ann"), bens_house.computer("ben")
-        pictures = fill(laptop.folder / "Pictures", "Holiday/damaged.jpg", "größe.txt")
+        pictures = fill(laptop.folder / "Pictures", "Holiday/torn.jpg", "größe.txt")
         for name, seed in PHOTOS.items():
             (pictures / "Holiday" / name).write_bytes(landscape(seed))
         fill(desktop.folder / "Documents", "tax/2026.txt", "letter.txt")
