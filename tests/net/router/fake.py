@@ -1,4 +1,4 @@
-"""A router in memory, as a `RouterLink`, with the quirks that bug reports of other programs tell of."""
+"""A router in memory, as a `RouterLink`, with the quirks that bug reports of other programs describe."""
 
 from __future__ import annotations
 

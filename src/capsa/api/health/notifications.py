@@ -1,4 +1,4 @@
-"""Tell of problems on the desktop: by `notify-send` on Linux, and by `osascript` on macOS."""
+"""Report problems on the desktop: by `notify-send` on Linux, and by `osascript` on macOS."""
 
 from __future__ import annotations
 
