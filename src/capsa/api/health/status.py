@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.adjustments import paused_until
@@ -115,6 +116,8 @@ class Status(Struct, frozen=True):
     """For how many days this computer keeps removed files of all owners."""
     shortest_bin_days: int | None = None
     """The fewest days of any other computer with copies of this owner's files: so long is the way back."""
+    router: Router | None = None
+    paused_until: datetime | None = None
 
 
 class StatusReport(Struct, frozen=True):
@@ -125,21 +128,23 @@ class StatusReport(Struct, frozen=True):
     care: CareReply
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
-    router: Router | None = None
-    paused_until: datetime | None = None
 
 
 async def read_status(connection: HomeConnection) -> Status:
     """Return the health and the figures of this computer's node."""
-    return status_of(await assess(connection), connection.home, connection.clock.now(), connection.facts.version)
+    return await _ask_status(connection, await assess(connection))
 
 
 async def read_report(connection: HomeConnection) -> StatusReport:
     """Return the status, and how the keys and the store are."""
     found = await assess(connection)
+    status = await _ask_status(connection, found)
+    return StatusReport(status, found.keys, await ask_care(connection.link), found.facts.status.away)
+
+
+async def _ask_status(connection: HomeConnection, found: Assessment) -> Status:
     status = status_of(found, connection.home, connection.clock.now(), connection.facts.version)
-    care, router = await ask_care(connection.link), await ask_router(connection)
-    return StatusReport(status, found.keys, care, found.facts.status.away, router, await paused_until(connection))
+    return replace(status, router=await ask_router(connection), paused_until=await paused_until(connection))
 
 
 def status_of(assessment: Assessment, home: Home, now: float, version: str = "") -> Status:

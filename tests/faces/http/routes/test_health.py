@@ -29,9 +29,9 @@ def test_files_without_copies_are_never_called_safe(site: Site) -> None:
 def test_status_has_the_fields_of_the_command(site: Site) -> None:
     told = site.call("GET", "/status").json
     printed = run_well(site.home, "status").last
-    elsewhere = {"bin", "scrub", "keys", "files", "router", "paused_until"}
+    elsewhere = {"bin", "scrub", "keys", "files"}
     assert printed.keys() - elsewhere <= told.keys()
-    for name in ("node", "peers", "listening", "reachable", "repair", "waits_for", "version"):
+    for name in ("node", "peers", "listening", "reachable", "repair", "waits_for", "version", "router", "paused_until"):
         assert told[name] == printed[name]
 
 
