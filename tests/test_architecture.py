@@ -40,6 +40,8 @@ CONCRETE = (
     "capsa.net.transports",
     "capsa.stores.disk.SystemDisk",
     "capsa.stores.disk.SystemFile",
+    "capsa.stores.bucket.s3",
+    "capsa.stores.bucket.store",
     "capsa.stores.index",
     "capsa.stores.segments",
     "capsa.stores.wrappers",

@@ -45,18 +45,20 @@ def presigned(method: str, host: str, path: str, key: tuple[str, str], now: time
     return f"http://{host}{quote(path)}?{query}&X-Amz-Signature={signature.hex()}"
 
 
-def configuration(home: Path, secret: str, rpc: int, s3: int, admin: int) -> str:
+def configuration(
+    home: Path, secret: str, rpc: int, s3: int, admin: int, *, copies: int = COPIES, region: str = _REGION
+) -> str:
     """Return the TOML of a node that listens on these ports of loopback, and discovers no other node."""
     return f"""
         metadata_dir = '{home}/meta'
         data_dir = '{home}/data'
         metadata_fsync = true
         data_fsync = true
-        replication_factor = {COPIES}
+        replication_factor = {copies}
         rpc_secret = '{secret}'
         rpc_bind_addr = '127.0.0.1:{rpc}'
         rpc_public_addr = '127.0.0.1:{rpc}'
-        s3_api = {{ api_bind_addr = '127.0.0.1:{s3}', s3_region = '{_REGION}' }}
+        s3_api = {{ api_bind_addr = '127.0.0.1:{s3}', s3_region = '{region}' }}
         admin = {{ api_bind_addr = '127.0.0.1:{admin}', admin_token = '{secret}' }}
     """
 

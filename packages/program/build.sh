@@ -9,7 +9,7 @@ python=${PYTHON:-/usr/bin/python3}
     exit 1
 }
 [ -x build/program/venv/bin/pip ] || "$python" -m venv --clear build/program/venv
-build/program/venv/bin/pip install --quiet --disable-pip-version-check '.[dav,fuse,grpc,iroh,keychain,lan,package,s3,ws]'
+build/program/venv/bin/pip install --quiet --disable-pip-version-check '.[cloud,dav,fuse,grpc,iroh,keychain,lan,package,s3,ws]'
 build/program/venv/bin/pip install --quiet --disable-pip-version-check --force-reinstall --no-deps . # the newest source
 build/program/venv/bin/pyinstaller --noconfirm --log-level ERROR \
     --distpath build/program --workpath build/program/work packages/program/capsa.spec

@@ -16,7 +16,7 @@ from urllib.parse import unquote, urlsplit
 DEBIAN_PROGRAM: Final = "/usr/lib/capsa/capsa"
 _CONTAINER: Final = "container"
 """What `packages/container/Containerfile` records as the installer."""
-_EXTRAS: Final = ("dav", "fsspec", "fuse", "grpc", "iroh", "keychain", "lan", "s3", "ws")
+_EXTRAS: Final = ("cloud", "dav", "fsspec", "fuse", "grpc", "iroh", "keychain", "lan", "s3", "ws")
 _REQUIREMENT: Final = re.compile(r"""(([\w.-]+)[^;]*?) *; *extra *== *["'](\w+)["']""")
 
 

@@ -7,7 +7,7 @@ Intervals and deadlines come from the event loop (`loop_time`, `asyncio.timeout`
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from contextlib import asynccontextmanager
 from enum import StrEnum
 from typing import Any, ParamSpec, Protocol, TypeVar
@@ -16,6 +16,7 @@ from capsa.errors import leading
 
 P = ParamSpec("P")
 R = TypeVar("R")
+T = TypeVar("T")
 
 
 class Clock(Protocol):
@@ -102,6 +103,16 @@ def shielded(job: asyncio.Future[R]) -> asyncio.Future[R]:
     return waiter
 
 
+async def wait_at_most(seconds: float | None, event: asyncio.Event) -> bool:
+    """Wait until `event` is set, for `seconds` at most; return whether it came in time."""
+    try:
+        async with asyncio.timeout(seconds):
+            await event.wait()
+    except TimeoutError:
+        return False
+    return True
+
+
 async def wait_uncancelled(job: asyncio.Future[Any]) -> None:
     """Wait until `job` is done, however often we are cancelled; then raise the cancellation, if any.
 
@@ -132,3 +143,19 @@ async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
             yield group
     except BaseExceptionGroup as errors:
         raise leading(errors) from None
+
+
+async def in_parallel(job: Callable[[T], Awaitable[R]], items: Sequence[T], at_once: int) -> list[R]:
+    """Return the job's result for each item, in order, with so many under way at once. The first error ends all."""
+    if at_once == 1:
+        return [await job(item) for item in items]
+    results, left = dict[int, R](), enumerate(items)
+
+    async def work() -> None:
+        for index, item in left:
+            results[index] = await job(item)
+
+    async with flat_task_group() as group:
+        for _ in items[:at_once]:
+            group.create_task(work())
+    return [results[index] for index in range(len(items))]

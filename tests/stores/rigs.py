@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
+from capsa.core.bucket.budget import Budget
 from capsa.core.ids import OwnerId
 from capsa.runtime import Lane, Workers
 from capsa.stores.base import BlockStore
+from capsa.stores.bucket.store import BucketStore
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
@@ -57,6 +59,31 @@ class SegmentRig:
     def make(self) -> SegmentStore:
         return SegmentStore(
             self.disk, workers=self.workers, clock=self.clock, entropy=self.entropy, segment_size=SEGMENT_SIZE
+        )
+
+
+class BucketRig:
+    """A store in a bucket, of a node that replaces its `predecessors`."""
+
+    persistent = True
+
+    def __init__(self, bucket, disk=None, workers=None, *, node=1, predecessors=(), **options):
+        self.clock = TestClock()
+        self.bucket = bucket
+        self.disk = disk or sim_disk()
+        self.workers = workers or InlineWorkers()
+        self.entropy = SeededEntropy(node, "store")
+        self.node = bytes([node]) * 32
+        self.predecessors = [bytes([one]) * 32 for one in predecessors]
+        self.options = {"segment_size": SEGMENT_SIZE, "budget": Budget(), "settle_s": 0.0, **options}
+
+    def make(self, **options):
+        async def predecessors():
+            return self.predecessors
+
+        world = {"workers": self.workers, "clock": self.clock, "entropy": self.entropy}
+        return BucketStore(
+            self.disk, self.bucket, node=self.node, predecessors=predecessors, **world, **self.options | options
         )
 
 

@@ -12,11 +12,12 @@ from capsa.stores.disk import SystemDisk
 from capsa.testing.store_care import CARE_CHECKS
 from capsa.testing.store_cast import StoreRig
 from capsa.testing.stores import STORE_CHECKS, StoreCheck
-from tests.stores.rigs import InlineWorkers, MemoryRig, SegmentRig, WrappedRig, sim_disk
+from capsa.testing.world.bucket import SimBucket
+from tests.stores.rigs import BucketRig, InlineWorkers, MemoryRig, SegmentRig, WrappedRig, sim_disk
 from tests.variants import few
 
 
-@pytest.fixture(params=few(["memory", "segments", "simulated", "wrapped"], 2))
+@pytest.fixture(params=few(["memory", "segments", "bucket", "simulated", "wrapped"], 3))
 def rig(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[StoreRig]:
     workers = ThreadWorkers()
     match request.param:
@@ -24,6 +25,8 @@ def rig(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[StoreRig]:
             yield MemoryRig()
         case "segments":
             yield SegmentRig(SystemDisk(tmp_path), workers)
+        case "bucket":
+            yield BucketRig(SimBucket(), SystemDisk(tmp_path), workers)
         case "simulated":
             yield SegmentRig(sim_disk(), InlineWorkers())
         case "wrapped":

@@ -28,7 +28,7 @@ from capsa.core.drill import SAMPLE_SIZE
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
-from capsa.errors import CapsaError, HomeInUseError
+from capsa.errors import CapsaError, HomeInUseError, UsageError
 from capsa.node.app import Node, Ready
 from capsa.node.settings import REPAIR_PERCENT
 from capsa.runtime import Lane, flat_task_group
@@ -116,6 +116,10 @@ def completed(given: HomeSettings, root: Path) -> HomeSettings:
     before = read_settings(root)
     said = {name: value for name in given.__struct_fields__ if (value := getattr(given, name)) is not None}
     options = replace(before, **said)
+    if not options.store and (given.store_endpoint or given.store_region or given.store_credentials):
+        raise UsageError("The options of a bucket need the bucket itself.", "Add --store s3://BUCKET/PREFIX.")
+    if options.store and (options.capacity if before.store else given.capacity) is None:
+        raise UsageError("A store in a bucket needs a capacity: the service bills by size.", "Add --capacity 500GB.")
     return replace(options, capacity=shutil.disk_usage(root).free // 2) if options.capacity is None else options
 
 

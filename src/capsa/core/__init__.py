@@ -3,7 +3,8 @@
 - An owner's data: `files` turns bytes into blocks, `catalog` lists them, `claims` keep them; `snapshots`, `search`,
   `publications`, `thumbnails`, `schedule`, `backups` and `drill` build on these.
 - The network: `members` says who belongs, `gossip` spreads what they sign, `peers` judges which nodes are there.
-- Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps.
+- Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps, `bucket`
+  how that lies in an object store.
 - Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes.
 - For people: `keystore` guards the owner's keys, `health` diagnoses, `text` parses and formats.
 - Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters` and `lots`.

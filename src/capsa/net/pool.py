@@ -120,6 +120,7 @@ class Pool(Server):
         self._secrets = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
         self._memory = BulkMemory()
         self._shut_out_until = float("-inf")
+        self._suspension = ""
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
 
@@ -129,6 +130,20 @@ class Pool(Server):
     def is_shut_out(self) -> bool:
         """Whether no member talks to this node, and one hung up once it knew who asked, as with a revoked one."""
         return not self._sessions and loop_time() < self._shut_out_until
+
+    def suspend(self, reason: str) -> None:
+        """End all sessions, and open none until `resume`; dials fail with this sentence."""
+        self._suspension = reason
+        for session in list(self._opened_at):
+            session.abort()
+
+    def resume(self) -> None:
+        """Open sessions again."""
+        self._suspension = ""
+
+    def _check_suspension(self) -> None:
+        if self._suspension:
+            raise UnreachableError(self._suspension)
 
     async def listen(self, address: str) -> Listener:
         """Accept peers at `address`, until the listener is closed; raises as `Transport.listen`."""
@@ -191,6 +206,7 @@ class Pool(Server):
     async def _proven(self, address: str, expect: NodeId | None, *, joiners: bool = False) -> AsyncIterator[Session]:
         """Connect, and let the other side prove who it is; an error in the context ends the session."""
         await self._running.wait()
+        self._check_suspension()
         transport = self._transport(address)
         session: Session | None = None
         try:
@@ -271,7 +287,7 @@ class Pool(Server):
 
     def _accept(self) -> Channel:
         session = self._session(Role.RESPONDER)
-        if self._tasks is None:
+        if self._tasks is None or self._suspension:
             session.abort()
             return session.channel
         self._accept_limiter.enter(session)
@@ -353,6 +369,7 @@ class Pool(Server):
                 f"Two nodes cannot talk: one speaks version {VERSION} of the protocol, the other {hello.version}.",
                 "Update capsa on the one with the lower version.",
             )
+        self._check_suspension()
         known = session.hello is not None
         session.hello = hello
         if known:

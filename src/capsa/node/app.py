@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from functools import partial
 from urllib.parse import urlsplit
 
 from msgspec import Struct
@@ -30,10 +31,10 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.observer import NodeObserver
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.peers.stack import PeerStack
-from capsa.node.periodic import wait_at_most
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
-from capsa.runtime import Clock, Entropy, Workers
+from capsa.runtime import Clock, Entropy, Workers, wait_at_most
+from capsa.stores.bucket.base import Bucket
 from capsa.stores.disk import Disk
 
 
@@ -59,10 +60,14 @@ class Node:
         discovery: Discovery | None = None,
         router: RouterLink | None = None,
         upload: RateLimit | None = None,
+        bucket: Bucket | None = None,
     ) -> None:
-        """`upload` is the limit that the `transports` keep to, for the owner to change."""
+        """`upload` is the limit that the `transports` keep to, for the owner to change. A `bucket` has the store."""
         self._config = config
-        self._disk = disk
+        self.open_storage = partial(
+            Storage.open, config, disk=disk, clock=clock, entropy=entropy, workers=workers, bucket=bucket
+        )
+        """Opens what the node keeps; for a caller that does not `run` it."""
         self._transports = transports
         self._clock = clock
         self._entropy = entropy
@@ -85,7 +90,7 @@ class Node:
         """
         config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
         try:
-            async with Storage.open(config, disk=self._disk, clock=clock, entropy=entropy, workers=workers) as storage:
+            async with self.open_storage() as storage:
                 await self._run(NodeContext(config, storage, workers, clock, entropy), ready)
         except BaseExceptionGroup as errors:
             raise leading(errors) from None

@@ -29,8 +29,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.node.peers.prober import Prober
-from capsa.node.periodic import wait_at_most
-from capsa.runtime import concurrently, loop_time
+from capsa.runtime import concurrently, loop_time, wait_at_most
 
 _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4

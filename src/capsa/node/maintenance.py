@@ -10,6 +10,7 @@ from capsa.node.peers.stack import PeerStack
 from capsa.node.store.block_repair import BlockRepairer
 from capsa.node.store.collector import ActivePuts, Collector
 from capsa.node.store.former_members import FormerMemberClaims
+from capsa.node.store.outages import follow_outages
 from capsa.node.store.owner_limits import Balances, OwnerLimits
 from capsa.node.store.page_allowance import PageAllowance
 from capsa.node.store.refill import Refiller
@@ -29,6 +30,7 @@ class Maintenance:
         self.allowance = PageAllowance(context)
         self.former_members = FormerMemberClaims(context, peers.members)
         self._segments = context.storage.segments
+        self._bucket = context.storage.bucket
         self._peers = peers
         self.collector = Collector(context, peers, self.active_puts, self.former_members)
         wanted = replication.offloader.without_unneeded
@@ -39,7 +41,10 @@ class Maintenance:
     async def run(self) -> None:
         """Maintain the store until cancelled."""
         jobs = (self.collector, self.scrubber, self._repairer, self._refiller)
-        await concurrently([*(job.run() for job in jobs), self._tell_of_losses()])
+        running = [*(job.run() for job in jobs), self._tell_of_losses()]
+        if (bucket := self._bucket) is not None:
+            running.append(follow_outages(lambda: bucket.outage, self._peers.pool))
+        await concurrently(running)
 
     async def _tell_of_losses(self) -> None:
         """End all sessions when files of the store are lost: with the next one, a home asks for proof of its copies."""

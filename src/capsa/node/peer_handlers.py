@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import takewhile
 
 from capsa.core.batches import pack, unpack
@@ -77,6 +78,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peers.stack import PeerStack
+from capsa.runtime import in_parallel, loop_time
 
 
 class PeerHandlers(Component):
@@ -206,13 +208,20 @@ class PeerHandlers(Component):
     async def _have(self, session: Session, message: Have, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         held = await self._held(blocks)
-        proofs = {block: await self._prove(block, message.nonce) for block in dict.fromkeys(blocks) if block in held}
+        asked, at_once = (
+            [block for block in dict.fromkeys(blocks) if block in held],
+            self._storage.segments.reads_at_once,
+        )
+        proofs = dict(
+            zip(asked, await in_parallel(partial(self._prove, nonce=message.nonce), asked, at_once), strict=True)
+        )
         return Held(tuple(proofs.get(block, b"") for block in blocks)), ()
 
     async def _have_whole(self, session: Session, message: HaveWhole, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         held = await self._held(blocks)
         proofs, damaged, size = dict[BlockId, bytes](), set[BlockId](), 0
+        due = loop_time() + self._timing.transfer / 2  # a bucket takes long for many small blocks
         async with self._reading_whole:  # a small request costs much: others keep their share of the disk
             for block in dict.fromkeys(blocks):
                 data: Buffer = b""
@@ -224,7 +233,7 @@ class PeerHandlers(Component):
                     pass
                 proofs[block] = proof(message.nonce, self._config.node, block, data, len(data)) if data else b""
                 size += len(data)
-                if size >= WHOLE_SIZE_MAX:
+                if size >= WHOLE_SIZE_MAX or loop_time() > due:
                     break
         read = list(takewhile(proofs.__contains__, blocks))
         indexes = tuple(index for index, block in enumerate(read) if block in damaged)

@@ -7,16 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from capsa.errors import CapsaError
-
-
-async def wait_at_most(seconds: float | None, event: asyncio.Event) -> bool:
-    """Wait until `event` is set, for `seconds` at most; return whether it came in time."""
-    try:
-        async with asyncio.timeout(seconds):
-            await event.wait()
-    except TimeoutError:
-        return False
-    return True
+from capsa.runtime import wait_at_most
 
 
 class PeriodicWorker:

@@ -38,8 +38,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.gossip import FANOUT
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import supports
-from capsa.node.periodic import wait_at_most
-from capsa.runtime import concurrently
+from capsa.runtime import concurrently, wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "publication "

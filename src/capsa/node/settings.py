@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 
 from capsa.core.batches import BATCH_RATE
+from capsa.core.bucket.budget import Budget
 from capsa.core.control.claims import BIN_SECONDS
 from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
 from capsa.core.copies.uplink import PERIOD_SIZE
@@ -112,6 +113,7 @@ class NodeConfig:
     segment_size: int = SEGMENT_SIZE
     preallocation: int = PREALLOCATION
     care_rate: int = CARE_RATE
+    bucket_budget: Budget = field(default_factory=Budget)
     uplink_period: int = PERIOD_SIZE
     batch_rate: int = BATCH_RATE
     page_size: int = PAGE_BLOCK_SIZE_MAX

@@ -5,20 +5,27 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
+from typing import TYPE_CHECKING
 
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import Buffer
+from capsa.core.ids import Buffer, NodeId
 from capsa.core.members.choices import CopyRule
+from capsa.core.members.roster import Roster
+from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
 from capsa.node.state.pieces import PieceTable
 from capsa.node.state.tables import EMPTIED, REFILLING, STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
+from capsa.stores.bucket.base import Bucket
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.cancelled_puts import AbandoningStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
+
+if TYPE_CHECKING:
+    from capsa.stores.bucket.store import BucketStore
 
 
 class Storage:
@@ -35,10 +42,12 @@ class Storage:
         self.state = state
         self.pieces = PieceTable(disk)
         self.segments = segments
+        self.bucket: BucketStore | None = None
+        """The same, if they lie in a bucket."""
         self.records = VerifyingStore(segments)
         """Bounded by the disk alone: for what must not be lost."""
         self.store = SpaceGuard(
-            self.records, own=config.owner, disk=disk, workers=workers, spare=lambda: segments.spare
+            self.records, own=config.owner, disk=segments, workers=workers, spare=lambda: segments.spare
         )
         """Refuses blocks when the disk is nearly full."""
         self.puts = AbandoningStore(self.store)
@@ -53,10 +62,45 @@ class Storage:
     @classmethod
     @asynccontextmanager
     async def open(
-        cls, config: NodeConfig, *, disk: Disk, clock: Clock, entropy: Entropy, workers: Workers
+        cls,
+        config: NodeConfig,
+        *,
+        disk: Disk,
+        clock: Clock,
+        entropy: Entropy,
+        workers: Workers,
+        bucket: Bucket | None = None,
+        rebuilding: bool = False,
     ) -> AsyncIterator[Storage]:
-        """Open a home's storage, and close it with the context; raises as `State.open`."""
-        segments = SegmentStore(
+        """Open a home's storage, and close it with the context; raises as `State.open`, and as the store does.
+
+        With a `bucket`, the store lies there; `rebuilding` makes its index anew.
+        """
+
+        async def predecessors() -> frozenset[NodeId]:
+            statements, _, _ = await workers.run(Lane.DISK, state.known)
+            signed = map(decode_signed, (*config.credentials, *statements))
+            return Roster.evaluate(config.network, signed).predecessors(config.node)
+
+        in_bucket = None
+        if bucket is not None:
+            from capsa.stores.bucket.store import BucketStore  # here, since most nodes have none
+
+            in_bucket = BucketStore(
+                disk,
+                bucket,
+                node=config.node,
+                predecessors=predecessors,
+                workers=workers,
+                clock=clock,
+                entropy=entropy,
+                budget=config.bucket_budget,
+                segment_size=config.segment_size,
+                serving=config.serving,
+                read_only=config.read_only,
+                rebuilding=rebuilding,
+            )
+        segments = in_bucket or SegmentStore(
             disk,
             workers=workers,
             clock=clock,
@@ -74,6 +118,7 @@ class Storage:
         state = await workers.run(Lane.DISK, open_state)
         state.database.count_on(segments.reserve)
         storage = cls(config, state=state, segments=segments, disk=disk, workers=workers)
+        storage.bucket = in_bucket
         try:
             await storage.guests.open()
             with suppress(NoSpaceError):

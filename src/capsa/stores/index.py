@@ -98,6 +98,11 @@ class Index(Queries):
         rows = self._db.execute("SELECT number, secret, frontier, sealed FROM segments ORDER BY number")
         return [SegmentState(number, secret, frontier, bool(sealed)) for number, secret, frontier, sealed in rows]
 
+    def segment(self, number: int) -> SegmentState | None:
+        """One of them."""
+        row = self._db.execute("SELECT secret, frontier, sealed FROM segments WHERE number = ?", (number,)).fetchone()
+        return SegmentState(number, row[0], row[1], bool(row[2])) if row else None
+
     def commit(self, records: Sequence[Applied], segments: Sequence[SegmentState]) -> None:
         """In one transaction: take in records that are durable, in order, and move the frontiers behind them.
 

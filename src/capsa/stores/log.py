@@ -55,9 +55,14 @@ def segment_name(folder: str, number: int) -> str:
     return f"{folder}/{number:010}.segment"
 
 
+def segment_number(name: str) -> int | None:
+    """The number of a segment by its file name, without the folder; None for other files."""
+    return int(match[1]) if (match := _NAME.fullmatch(name)) else None
+
+
 def segment_numbers(disk: Disk, folder: str) -> list[int]:
     """The numbers of the segment files in a folder, sorted."""
-    return [int(match[1]) for name in disk.names(folder) if (match := _NAME.fullmatch(name))]
+    return [number for name in disk.names(folder) if (number := segment_number(name)) is not None]
 
 
 class CommitMark(Struct, frozen=True):
@@ -130,6 +135,11 @@ class SegmentLog:
         """Bytes of the disk that are taken, and will be written without taking more. From any thread."""
         current = self._current
         return current.length - current.end if current is not None else 0
+
+    @property
+    def current(self) -> int | None:
+        """The number of the segment that is written to."""
+        return self._current.header.number if self._current is not None else None
 
     def resume(self, next_number: int, current: OpenSegment | None) -> None:
         """Go on after recovery: append to `current`, and number new segments from `next_number`."""

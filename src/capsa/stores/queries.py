@@ -313,7 +313,7 @@ class Queries:
         with self._snapshot():
             blocks = self.places([BlockId(identifier) for kind, identifier, _ in records if kind is RecordKind.BLOCK])
             places = [
-                blocks.get(identifier) if kind is RecordKind.BLOCK else self._pointed(kind, identifier)
+                blocks.get(identifier) if kind is RecordKind.BLOCK else self.signed_place(kind, identifier)
                 for kind, identifier, _ in records
             ]
         return [
@@ -321,7 +321,8 @@ class Queries:
             for place, (_, _, offset) in zip(places, records, strict=True)
         ]
 
-    def _pointed(self, kind: RecordKind, identifier: bytes) -> Place | None:
+    def signed_place(self, kind: RecordKind, identifier: bytes) -> Place | None:
+        """Where a claim part or a release lies; None for other kinds."""
         match kind:
             case RecordKind.CLAIM:
                 return self.part_place(identifier)

@@ -211,7 +211,7 @@ def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Rea
     wrong record reads it again alone (`SegmentReader.verified`), so that an unreadable page costs only its own records.
     `OSError` if the machine is overstrained.
     """
-    for run in _stretches(places):
+    for run in stretches(places):
         start = run[0].offset - RECORD_HEADER_SIZE
         data = _read_stretch(reader, run[0].segment, start, _end(run[-1]) - start) if _is_readable(run[0]) else b""
         for place in run:
@@ -219,7 +219,7 @@ def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Rea
             yield data[at - RECORD_HEADER_SIZE : at], data[at : at + place.length]
 
 
-def _stretches(places: Iterable[Place]) -> Iterator[list[Place]]:
+def stretches(places: Iterable[Place]) -> Iterator[list[Place]]:
     """Runs of places that lie close together behind each other."""
     run: list[Place] = []
     for place in places:

@@ -72,7 +72,7 @@ class Carrier:
 
     def state(self, number: int) -> SegmentState | None:
         """A segment as the index knows it."""
-        return next((state for state in self._index.segments() if state.number == number), None)
+        return self._index.segment(number)
 
     def seal(self) -> None:
         """Append no more to the segment that is written to."""

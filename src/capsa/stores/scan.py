@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from typing import Final
 
@@ -44,6 +45,14 @@ class FoundRecord(Struct, frozen=True):
         return self.offset + record_size(self.header.length)
 
 
+class SummarisedFile(ABC):
+    """A sealed segment that knows its records, and whose blocks lie elsewhere."""
+
+    @abstractmethod
+    def records(self, start: int) -> Iterator[FoundRecord]:
+        """Yield its records from `start` on; blocks have no payload, and count as intact."""
+
+
 class Unreadable(Struct):
     """How many bytes a disk refused to read, in `size`."""
 
@@ -58,6 +67,9 @@ def scan(
     Where the disk refuses to read, `OSError` is raised; with `unreadable`, such bytes count as wrong ones instead.
     Takes memory for a window and a payload, however long the file is and whatever it holds.
     """
+    if isinstance(file, SummarisedFile):
+        yield from file.records(start)
+        return
     window = _Window(file, file.size(), _WINDOW_SIZE, unreadable)
     for position, header in _headers(window, segment, start):
         payload = window.read(position + RECORD_HEADER_SIZE, header.length)

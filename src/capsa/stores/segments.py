@@ -85,6 +85,9 @@ def _joins(batch: Sequence[_QueuedRequest], candidate: _QueuedRequest) -> bool:
 class SegmentStore:
     """Blocks in append-only files under `folder` of a disk: `segments/` and the index, `index.db`."""
 
+    reads_at_once = 1
+    """How many reads a caller with many small ones should have under way."""
+
     def __init__(
         self,
         disk: Disk,
@@ -117,13 +120,14 @@ class SegmentStore:
         self._arrived = asyncio.Event()
         self._index: Index | None = None
         self._committer: Committer | None = None
+        self._carrier: Carrier | None = None
         self._readers: dict[Lane, SegmentReader] = {}
         self._care_rate = care_rate
         self._compaction: Compaction | None = None
         self._scrub: Scrub | None = None
 
     @property
-    def failure(self) -> DiskError | None:
+    def failure(self) -> CapsaError | None:
         """Why the store is read-only; None while it is not."""
         return self.pins.failure or self._log.failure
 
@@ -131,6 +135,10 @@ class SegmentStore:
     def spare(self) -> int:
         """Bytes of the disk that are taken already for what will be put next."""
         return self._log.spare
+
+    def space(self) -> tuple[int, int]:
+        """Return the free and total bytes of where blocks are kept; `OSError`. On a lane."""
+        return self._disk.space()
 
     async def open(self) -> None:
         await self._workers.run(Lane.DISK, self._open)
@@ -146,7 +154,7 @@ class SegmentStore:
             self.pins.pin_database(index_name)
             self._guard = guard = FileGuard(self._disk, self._segments, self._log, self._index, self.pins)
             self._committer = Committer(self._log, self._index, self._clock, self.reserve, guard)
-            carrier = Carrier(self._disk, self._segments, self._log, self._index, self.reserve, guard)
+            self._carrier = carrier = Carrier(self._disk, self._segments, self._log, self._index, self.reserve, guard)
             for lane in (Lane.READ, Lane.CARE):
                 connection = self._disk.database(index_name, durable=False)
                 self._readers[lane] = SegmentReader(self._disk, self._segments, connection)
@@ -505,12 +513,15 @@ class SegmentStore:
     async def damaged(self) -> list[BlockId]:
         """As `BlockStore.damaged`. It looks for lost files first: a node asks this every minute."""
         index, guard, now = self._reading.index, self._guarding, self._clock.now()
-        damaged = await self._checked(lambda: (index.damaged(now), guard.unlisted(index)))
+        damaged = await self._checked(lambda: (index.damaged(now), self._unlisted()))
         while guard.taken_out:
             number = guard.taken_out.popleft()
             for lane, reader in tuple(self._readers.items()):
                 await self._workers.run(lane, reader.let_go, number)
         return damaged or []
+
+    def _unlisted(self) -> dict[int, int]:
+        return self._guarding.unlisted(self._reading.index)
 
     async def _read(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         with reading():

@@ -41,6 +41,8 @@ class Preferences(Struct, frozen=True):
     passphrase: bool
     place: Place | None
     offered_place: Place
+    in_bucket: bool = False
+    """Whether the store is in a bucket, so that `free` does not bound it."""
 
 
 class NewPreferences(Struct, frozen=True):
@@ -66,6 +68,7 @@ async def read_preferences(connection: HomeConnection) -> Preferences:
         sealed,
         await asyncio.to_thread(used_place, home) if sealed else None,
         await asyncio.to_thread(offered_place) if sealed else "file",
+        bool(settings.store),
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from datetime import datetime
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.adjustments import paused_until
@@ -30,7 +30,7 @@ from capsa.api.results import (
 )
 from capsa.api.schedule.status import kept_folders, known_backups, watched_folders
 from capsa.client.catalog.current import ask_heads
-from capsa.core.control.status import AwayLine, CareReply
+from capsa.core.control.status import AwayLine, BucketLine, CareReply
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.core.text.times import moment
@@ -64,6 +64,26 @@ class JoinedCopies(Struct, frozen=True):
 
     joining: bool
     joined: datetime | None
+
+
+class BucketUsage(Struct, frozen=True):
+    """What this node asked of its bucket in a `month` (YYYY-MM, UTC), repeats included.
+
+    `upkeep_` is the share of scrubbing and compaction, and `budget_` their limit. `spool_bytes` wait to be uploaded.
+    """
+
+    month: str
+    puts: int
+    gets: int
+    lists: int
+    deletes: int
+    uploaded_bytes: int
+    downloaded_bytes: int
+    upkeep_requests: int
+    upkeep_bytes: int
+    budget_requests: int
+    budget_bytes: int
+    spool_bytes: int
 
 
 class Status(Struct, frozen=True):
@@ -118,6 +138,8 @@ class Status(Struct, frozen=True):
     """The fewest days of any other computer with copies of this owner's files: so long is the way back."""
     router: Router | None = None
     paused_until: datetime | None = None
+    bucket: BucketUsage | None = None
+    """None if the store is on this computer's disk."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -175,6 +197,7 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         waits_for=named_nodes_of(reply.outdated),
         missed=reply.missed,
         damaged=reply.damaged,
+        bucket=None if reply.bucket is None else _usage_of(reply.bucket),
         disk_failure=reply.failure or None,
         version=version or None,
         as_of=moment(now),
@@ -217,3 +240,12 @@ async def watch_events(connection: HomeConnection, interval: float, *, begin: bo
         if (now.health, now.safety) != (before.health, before.safety):
             yield Event("health", at, state=now.health)
         before = now
+
+
+def _usage_of(line: BucketLine) -> BucketUsage:
+    return BucketUsage(
+        **asdict(line.usage),
+        budget_requests=line.budget.requests,
+        budget_bytes=line.budget.size,
+        spool_bytes=line.spool_size,
+    )

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import socket
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from capsa.api.home.addresses import WILDCARDS
+from capsa.api.home.bucket import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
-from capsa.api.home.settings import HomeSettings, settings_or_defaults
+from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.core.bucket import objects
+from capsa.core.bucket.budget import Budget
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.keys import Label
 from capsa.core.store.scrub import PERIOD_SECONDS
+from capsa.errors import HomeError
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed
 from capsa.net.router.link import SystemRouterLink
@@ -24,6 +29,7 @@ from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
 from capsa.node.app import Node
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
+from capsa.stores.bucket.base import FOLDER, Bucket
 from capsa.stores.compaction import CARE_RATE
 from capsa.stores.disk import BorrowingDisk, SystemDisk
 from capsa.stores.log import segment_size_for
@@ -57,6 +63,10 @@ def make_node(
     credentials = home.credentials()
     disk = BorrowingDisk(home.root) if read_only else SystemDisk(home.root)
     segment_size = settings.segment_size or segment_size_for(disk.space()[1])
+    bucket = _bucket(home, settings, serving=serving)
+    if bucket is not None:
+        segment_size = min(settings.segment_size or objects.SEGMENT_SIZE, objects.SEGMENT_SIZE_MAX)
+    budget = {"size": settings.store_budget, "requests": settings.store_requests}
     config = NodeConfig(
         network=home.network,
         secret=home.secret(),
@@ -82,6 +92,7 @@ def make_node(
         segment_size=segment_size,
         preallocation=min(PREALLOCATION if settings.preallocation is None else settings.preallocation, segment_size),
         care_rate=settings.care_rate or CARE_RATE,
+        bucket_budget=Budget(**{name: value for name, value in budget.items() if value is not None}),
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
         packs={"yes": True, "no": False}.get(settings.packs or ""),
         timing=Timing(
@@ -109,7 +120,27 @@ def make_node(
         discovery=discovery,
         upload=upload,
         router=SystemRouterLink(workers) if serving else None,
+        bucket=bucket,
     )
+
+
+def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | None:
+    """Return the bucket of the home's store, if it has one. Only a node that serves needs the credentials at once."""
+    if not settings.store:
+        if (home.root / FOLDER).exists():  # on its disk, the node would seem to have lost everything
+            read_settings(home.root)
+            raise HomeError(
+                "This home's store is in a bucket, but capsa.toml does not name it.",
+                "Name it again with 'capsa up --store'. To begin anew on this disk, delete the home's store/.",
+            )
+        return None
+    from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none
+
+    endpoint, credentials = settings.store_endpoint or "", partial(read_credentials, settings.store_credentials or "")
+    bucket = S3Bucket(settings.store, endpoint, region_of(settings), credentials, read_authorities(settings))
+    if serving:
+        bucket.check()
+    return bucket
 
 
 def default_listen() -> str:

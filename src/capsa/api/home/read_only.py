@@ -16,11 +16,11 @@ from msgspec.structs import replace
 
 from capsa.api.home.folder import Home
 from capsa.errors import from_os_error
+from capsa.stores.bucket.base import FOLDER
 
-_DATABASES: Final = ("state.db", "store/index.db")
+_DATABASES: Final = ("state.db", "store/index.db", f"{FOLDER}/index.db", f"{FOLDER}/objects.db")
 _ADDED: Final = ("", "-wal")
 """What SQLite calls the files of a database that hold its content."""
-_SEGMENTS: Final = "store/segments"
 _AS_THEY_ARE: Final = ("home.json", "papers", "keys", "capsa.toml", "names")
 
 
@@ -33,9 +33,10 @@ def writable_copy(home: Home) -> Iterator[Home]:
     try:
         with tempfile.TemporaryDirectory(prefix="capsa-", ignore_cleanup_errors=True) as folder:
             root = Path(folder)
-            (root / _SEGMENTS).mkdir(parents=True)
-            segments = home.root / _SEGMENTS
-            names = [*_AS_THEY_ARE, *(f"{_SEGMENTS}/{path.name}" for path in segments.iterdir())]
+            store = FOLDER if (home.root / FOLDER).exists() else "store"
+            segments = f"{store}/segments"
+            (root / segments).mkdir(parents=True)
+            names = [*_AS_THEY_ARE, *(f"{segments}/{path.name}" for path in (home.root / segments).iterdir())]
             for name in names:
                 (root / name).symlink_to(home.root / name)
             for name in (f"{database}{added}" for database in _DATABASES for added in _ADDED):

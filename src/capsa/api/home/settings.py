@@ -33,6 +33,7 @@ from capsa.api.home.schedule_settings import (
     parse_keep_rules,
 )
 from capsa.core.backups import FolderRecord
+from capsa.core.bucket.access import check_endpoint, check_region, check_store
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
@@ -60,6 +61,7 @@ _SEGMENT_SIZES: Final = (64 * 1024, 4 * 1024**3)
 _CARE_RATES: Final = (64 * 1024, 1024**4)
 _SCRUB_SECONDS: Final = (86400, 3650 * 86400)
 _DRILL_SIZE_MIN: Final = 5 * 10**6
+_REQUESTS_MAX: Final = 10**12
 _RELAY_MAX: Final = 1000
 _REPAIR_SECONDS: Final = (1, 3650 * 86400)
 _BIN_DAYS: Final = (1, 3650)
@@ -85,6 +87,15 @@ ABOUT: Final = {
     ),
     "capacity": ('most space for files of others: bytes, or a size such as "200GB"; 0 means none', '"200GB"'),
     "zone": ("a place that may fail as a whole, such as a house", '"attic"'),
+    "store": ("bucket and prefix that hold the stored blocks, in place of this disk", '"s3://bucket/prefix"'),
+    "store_endpoint": ("address of the bucket's service, unless that is Amazon", '"https://s3.example.net"'),
+    "store_region": ("region of the bucket", '"eu-central-1"'),
+    "store_credentials": (
+        "file with the bucket's access key; without it, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        '"/etc/capsa/bucket-key"',
+    ),
+    "store_budget": ("most data a month that checking the bucket and freeing space there may transfer", '"50GB"'),
+    "store_requests": ("most requests a month for the same", "100000"),
     "segment_size": ("size of the files that hold the stored blocks; smaller ones suit a small disk", '"8MiB"'),
     "preallocation": ("disk space that such a file reserves before it is needed; 0 means none", '"1MiB"'),
     "care_rate": ("most data to read and write per second while freeing disk space", '"20MB"'),
@@ -195,6 +206,12 @@ class HomeSettings(Struct, frozen=True):
     map_port: bool | None = None
     public_host: str | None = None
     notify: bool | None = None
+    store: str | None = None
+    store_endpoint: str | None = None
+    store_region: str | None = None
+    store_credentials: str | None = None
+    store_budget: int | None = None
+    store_requests: int | None = None
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -389,6 +406,12 @@ class _Setting(Struct, frozen=True):
             "advertise": lambda: self._addresses(advertised_addresses),
             "capacity": self._size,
             "zone": self._zone,
+            "store": lambda: self._checked(check_store),
+            "store_endpoint": lambda: self._checked(check_endpoint),
+            "store_region": lambda: self._checked(check_region),
+            "store_credentials": lambda: "" if value == "" else self._file(),
+            "store_budget": self._size,
+            "store_requests": lambda: self._count(0, _REQUESTS_MAX),
             "segment_size": lambda: self._size(*_SEGMENT_SIZES),
             "preallocation": lambda: self._size(0, before.get("segment_size", SEGMENT_SIZE)),
             "care_rate": lambda: self._size(*_CARE_RATES),
@@ -445,6 +468,13 @@ class _Setting(Struct, frozen=True):
         if not isinstance(self.value, str):
             raise self._error("is not text.")
         return self.value
+
+    def _checked(self, check: Callable[[str], str]) -> str:
+        text = self._text()
+        try:
+            return check(text)
+        except UsageError as error:
+            raise self._error(f"cannot be used: {error.message}", error.hint) from None
 
     def _addresses(self, check: Callable[[list[str], str], tuple[str, ...]]) -> tuple[str, ...]:
         urls = [NOWHERE] if self.value == NOWHERE else self.value

@@ -1,4 +1,4 @@
 """Messages between a home's commands and its node, over `control.sock`. `commands` has the table of all.
 
-May use, of the packages beside it: `catalog`, `copies`, `members`, `peers`.
+May use, of the packages beside it: `bucket`, `catalog`, `copies`, `members`, `peers`.
 """

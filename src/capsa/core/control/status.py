@@ -7,6 +7,7 @@ from typing import Annotated, Final, TypeAlias
 import msgspec
 from msgspec import Meta
 
+from capsa.core.bucket.budget import Budget, Usage
 from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
 MISPLACED: Final = "was deleted, moved or replaced while the node ran"
@@ -127,6 +128,15 @@ class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
     work: Annotated[tuple[Text, ...], Meta(max_length=16)]
 
 
+class BucketLine(msgspec.Struct, frozen=True, array_like=True):
+    """What a store in a bucket used this month, and the bytes in its spool; `remedy` is for the node's `failure`."""
+
+    usage: Usage
+    budget: Budget
+    spool_size: Count
+    remedy: Text
+
+
 class StatusReply(Message, frozen=True, array_like=True):
     """`underreplicated` counts claims that lack copies; `reachable` is yes, no or unknown.
 
@@ -184,6 +194,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     shut_out: bool = False
     bin_days: Count = 0
     shortest_bin: Count = 0
+    bucket: BucketLine | None = None
 
 
 class Examine(Message, frozen=True, array_like=True):

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from fractions import Fraction
 from typing import Final, Protocol, TypeVar
+
+from capsa.core.batches import batched
 
 WORTH_SHARE: Final = Fraction(1, 2)
 """Segments are compacted when at most this share of them is live, which frees at least a byte for each copied."""
 CURRENT_SHARE: Final = Fraction(1, 64)
 """The current segment is ended early only if at least this share of a full one is dead."""
+_STEP_OBJECTS: Final = 256
+_SMALL_SHARE: Final = 16
+"""An object is small below this part of a segment. Each receipt may leave one."""
+_SMALL_MANY: Final = 64
 
 
 class SegmentUsage(Protocol):
@@ -50,3 +56,19 @@ def choose(segments: Sequence[L], *, segment_size: int, room: int, passed_over: 
 
 def _share(segment: SegmentUsage) -> Fraction:
     return Fraction(segment.live, segment.size) if segment.size else Fraction(0)
+
+
+def choose_objects(objects: Iterable[L], *, segment_size: int) -> tuple[list[L], bool]:
+    """Return the objects of a bucket to compact together next, and whether that is for being many small ones.
+
+    The emptiest come first. What counts in all of them fills one new object at most.
+    """
+    worth, small = list[L](), list[L]()
+    for one in objects:
+        if one.live <= WORTH_SHARE * one.size:
+            worth.append(one)
+        elif one.size * _SMALL_SHARE < segment_size:
+            small.append(one)
+    merging = not worth and len(small) >= _SMALL_MANY
+    chosen = small if merging else sorted(worth, key=_share)
+    return next(batched(chosen, _STEP_OBJECTS, size_max=segment_size, size=lambda one: one.live), []), merging

@@ -166,7 +166,7 @@ def _end_at_once(arguments: Sequence[str], starts_again: bool) -> None:
 def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
     """Warn of sizes that were probably mistyped. They are accepted: a larger disk may come later."""
     total = shutil.disk_usage(root).total
-    if options.capacity is not None and options.capacity > total:
+    if options.capacity is not None and options.capacity > total and not options.store:
         screen.note(
             f"A capacity of {show_size(options.capacity)} is more than the whole disk, which has {show_size(total)}: "
             "this node stores only what fits."
@@ -202,6 +202,8 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
     try:
         screen.document({"event": "ready", "node": node, "listen": listen, **doors, "pid": os.getpid()})
         screen.say(f"Node {node} is up: {where}, keeps {room} for others{most}.")
+        if options.store:
+            screen.say(f"Its store is {options.store}.")
         if http := doors["http"]:
             screen.say(f"Its page is at {http}: 'capsa web' opens it.")
         for door in (S3Server, DavServer):

@@ -12,8 +12,7 @@ from msgspec import Struct
 
 from capsa.errors import DiskError, NoSpaceError
 from capsa.node.context import Component, NodeContext
-from capsa.node.periodic import wait_at_most
-from capsa.runtime import loop_time
+from capsa.runtime import loop_time, wait_at_most
 
 _KEY: Final = "pause"
 

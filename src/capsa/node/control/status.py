@@ -68,6 +68,7 @@ class StatusHandlers(Component):
         lines = other_lines(peers.members, self._config.node)
         states = [line.state for line in lines]
         keepers = self._keepers(blocks)
+        bucket, remedy = storage.bucket, failure.hint[:_FAILURE_SIZE_MAX] if failure else ""
         return q.StatusReply(
             admitted=peers.members.roster.is_member(self._config.owner),
             blocks=stats.blocks,
@@ -103,6 +104,7 @@ class StatusHandlers(Component):
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
             bin_days=self._timing.bin_days,
             shortest_bin=peers.features.shortest_bin(keepers),
+            bucket=None if bucket is None else q.BucketLine(bucket.usage, bucket.budget, bucket.spool_size, remedy),
         ), ()
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:

@@ -27,8 +27,9 @@ from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peers.stack import PeerStack
-from capsa.node.periodic import PeriodicWorker, wait_at_most
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, PartHeld
+from capsa.runtime import wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEEP_SECONDS: Final = 60.0

@@ -31,9 +31,9 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts, list_parts
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.peers.stack import PeerStack
-from capsa.node.periodic import PeriodicWorker, wait_at_most
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.database import Database
-from capsa.runtime import loop_time
+from capsa.runtime import loop_time, wait_at_most
 
 _log = logging.getLogger(__name__)
 _MEMBER_SECONDS: Final = 600.0

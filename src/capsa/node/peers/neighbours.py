@@ -14,7 +14,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.peers.listeners import Listeners
-from capsa.node.periodic import wait_at_most
+from capsa.runtime import wait_at_most
 
 _FOUND_MAX: Final = 64
 """Addresses to remember; the oldest is forgotten first."""

@@ -23,8 +23,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.listeners import Listeners
-from capsa.node.periodic import wait_at_most
-from capsa.runtime import concurrently
+from capsa.runtime import concurrently, wait_at_most
 
 _ATTEMPT_SECONDS: Final = 8.0
 """How long an invite or a page waits for the router. One that answers nothing takes 5.3."""

@@ -16,8 +16,7 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import came_in, supports
-from capsa.node.periodic import wait_at_most
-from capsa.runtime import concurrently
+from capsa.runtime import concurrently, wait_at_most
 
 ASK_AGAIN_SECONDS: Final = 1800.0
 ASKED_MAX: Final = 3

@@ -2,6 +2,7 @@
 
 - Deleting: `collector` frees unclaimed blocks, `former_members` ends the claims of revoked owners.
 - Damage: `scrubber` finds it, `block_repair` repairs it, `refill` fetches all that a lost store had.
+- A store in a bucket: `outages` takes the node offline while that is down.
 - Limits: `owner_limits` refuses blocks, and `page_allowance` takes catalog pages in spite of that.
 
 May use, of the packages beside it: `blocks`, `copies`, `members`, `peers`, `state`.

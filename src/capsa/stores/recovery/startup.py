@@ -66,7 +66,7 @@ from capsa.stores.log import OpenSegment, SegmentLog, segment_name, segment_numb
 from capsa.stores.preallocation import FULL_ERRORS
 from capsa.stores.recovery.discards import Discards
 from capsa.stores.recovery.tails import Batch, Tail, applied_of
-from capsa.stores.scan import Unreadable, headers, scan
+from capsa.stores.scan import SummarisedFile, Unreadable, headers, scan
 from capsa.stores.tables.schema import DAMAGES, ERRORS
 
 _OUT: Final = (
@@ -188,8 +188,9 @@ def recover(
     disk.sync_folder(folder)  # a killed process may not have come to it
     numbers = segment_numbers(disk, folder)
     known = {state.number: state for state in index.segments()}
-    newer = [number for number in numbers if number > max(known, default=0)]
-    if newer and len(newer) != newer[-1] - max(known, default=0):
+    last = max(known, default=0)
+    newer = [number for number in numbers if number > last]
+    if newer and len(newer) != newer[-1] - last:
         index.doubt()  # before what the index knew last, no file goes: one is missing of which it had not heard
     next_number = max([0, *numbers, *known]) + 1  # not that of one that is gone, and may be brought back
     for number in known.keys() - set(numbers):
@@ -246,7 +247,8 @@ class _Recovery:
         return current
 
     def _opened(self, number: int, file: DiskFile) -> OpenSegment | None:
-        known, size, newest = self.known.get(number), file.size(), number == self.numbers[-1]
+        is_here = not isinstance(file, SummarisedFile)
+        known, size, newest = self.known.get(number), file.size(), is_here and number == self.numbers[-1]
         header = _header(file, number, known)
         if known is not None and (size < SEGMENT_HEADER_SIZE or (header and header.secret != known.secret)):
             self.index.cut(
@@ -279,8 +281,8 @@ class _Recovery:
                 segment,
                 newest=newest,
                 whole=known is None and not newest,
-                late=any(other > number for other in self.known),
-                doubtful=newest or not self.from_nothing,
+                late=next(reversed(self.known), 0) > number,
+                doubtful=is_here and (newest or not self.from_nothing),
             )
             if not tail.take_in(self.index, self.discards, self.progress):
                 return None

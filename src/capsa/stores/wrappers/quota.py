@@ -8,14 +8,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import Final, Protocol
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.runtime import Lane, Workers
 from capsa.stores.base import BlockStore
-from capsa.stores.disk import Disk
 from capsa.stores.wrappers.base import StoreWrapper
 
 FULL_PERCENT: Final = 95
@@ -28,6 +27,14 @@ _LOOK_AGAIN_SHARE: Final = 64
 """A small disk is looked at whenever this part of it was taken: what the databases take is not counted meanwhile."""
 
 
+class Space(Protocol):
+    """A disk, or a store that speaks for its own."""
+
+    def space(self) -> tuple[int, int]:
+        """Return free and total bytes."""
+        ...
+
+
 class SpaceGuard(StoreWrapper):
     """Refuses puts with `NoSpaceError` once the disk is 95 % used, and at 99 % claims and releases of owners other
     than `own`; everything else goes on in what is left.
@@ -37,7 +44,7 @@ class SpaceGuard(StoreWrapper):
     """
 
     def __init__(
-        self, inner: BlockStore, *, own: OwnerId, disk: Disk, workers: Workers, spare: Callable[[], int] = lambda: 0
+        self, inner: BlockStore, *, own: OwnerId, disk: Space, workers: Workers, spare: Callable[[], int] = lambda: 0
     ) -> None:
         super().__init__(inner)
         self._own = own

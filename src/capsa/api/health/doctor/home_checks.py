@@ -35,6 +35,7 @@ _NEEDED: Final = ("home.json", "keys/device", "keys/network", "keys/owner.json",
 _SECRET: Final = ("", "keys", "keys/device", "keys/network", "keys/owner.json")
 _STATE: Final = "state.db"
 _INDEX: Final = "store/index.db"
+_OF_BUCKET: Final = ("store/bucket/index.db", "store/bucket/objects.db")
 
 
 def look_at_files(root: Path) -> judge.HomeFiles:
@@ -108,7 +109,7 @@ def check_databases(root: Path) -> Iterator[Finding]:
         yield judge.check_database(_STATE, problem="the file is missing", precious=True)
     if look_at_disk(root).read_only:  # SQLite opens none there, which says nothing about them
         return
-    for name, precious in ((_STATE, True), (_INDEX, False)):
+    for name, precious in ((_STATE, True), (_INDEX, False), *((name, False) for name in _OF_BUCKET)):
         if (root / name).exists():
             yield judge.check_database(
                 name, problem=_problem(root / name, STATE_VERSION if precious else None), precious=precious

@@ -80,7 +80,8 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
             own = group.create_task(_own_addresses(connection, facts, status.reachable))
         if connection.facts.serving:
             findings.append(machine.check_node_version(node=connection.facts.version, command=str(this_build())))
-            findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=disk))
+            bound = None if status.bucket else disk
+            findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=bound))
             if status.admitted:  # else it does not even let itself in
                 findings.append(own.result())
             if (router := await ask_router(connection)).map_port:

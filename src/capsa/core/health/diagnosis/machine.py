@@ -72,8 +72,11 @@ def check_disk(disk: DiskFacts) -> Finding:
     return Finding("disk", Level.OK, f"The disk of this home is {used} % full.")
 
 
-def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts) -> Finding:
-    """Check that the disk has room for what is offered to others and not `used`; None if nothing was offered."""
+def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -> Finding:
+    """Check that the disk has room for what is offered to others and not `used`; None if nothing was offered.
+
+    A store in a bucket has no `disk`.
+    """
     if capacity is None:
         return Finding(
             "capacity",
@@ -86,7 +89,7 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts) -> Findi
             "capacity", Level.NOTE, "This node stores nothing for others.", "To offer space, use 'capsa up --capacity'."
         )
     left = capacity - used
-    if left > disk.free:
+    if disk is not None and left > disk.free:
         return Finding(
             "capacity",
             Level.WARNING,

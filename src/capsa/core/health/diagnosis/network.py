@@ -226,7 +226,7 @@ def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding
     forks = max(0, status.forks - status.joining)
     return [
         check_membership(admitted=status.admitted, refusal=refusal, left=status.left, shut_out=status.shut_out),
-        check_failure(status.failure),
+        check_failure(status.failure, status.bucket.remedy if status.bucket else ""),
         *([full] if status.full else []),
         check_damage(status.damaged),
         *check_holders([one.name or format_id(one.node)[:12] for one in status.distrusted], missed=status.missed),
@@ -313,12 +313,11 @@ def check_secret(outdated: Sequence[str]) -> list[Finding]:
     ]
 
 
-def check_failure(failure: str) -> Finding:
-    """Check that the disk did not fail under the running node, which then stops writing."""
+def check_failure(failure: str, remedy: str = "") -> Finding:
+    """Check that the disk or the bucket did not fail under the running node, which then stops writing."""
     if failure:
-        return Finding(
-            "store", Level.ERROR, failure, "Check the disk, then restart the node. Stored files can still be read."
-        )
+        remedy = remedy or "Check the disk, then restart the node. Stored files can still be read."
+        return Finding("store", Level.ERROR, failure, remedy)
     return Finding("store", Level.OK, "New files can be stored.")
 
 

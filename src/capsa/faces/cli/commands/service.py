@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.folder import Home
-from capsa.api.home.settings import read_settings
+from capsa.api.node_runner import completed
 from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError
 from capsa.faces.cli.commands import up
@@ -60,8 +60,12 @@ async def _install(root: Path, options: Namespace, screen: Screen) -> None:
     given = parse(["up", *options.options])
     if given.home is not None:
         raise UsageError("--home stands before '--'.", "See 'capsa service --help'.")
-    up.settings_of(given)
-    read_settings(root)
+    settings = completed(up.settings_of(given), root)
+    if settings.store and not settings.store_credentials and not options.print:
+        raise UsageError(
+            "A service does not see the bucket's credentials in this shell.",
+            "Put them into a file, and add: -- --store-credentials /path/to/file",
+        )
     manager = manager_of(service_of(root, options.options, system=options.system))
     if options.print:
         text = manager.text()

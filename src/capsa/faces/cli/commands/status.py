@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.health.status import RepairWork, SlowedMember, Status, StatusReport, read_report
+from capsa.api.health.status import BucketUsage, RepairWork, SlowedMember, Status, StatusReport, read_report
 from capsa.api.home.addresses import is_loopback
 from capsa.api.home.node_status import NodeCare
 from capsa.api.home.router import Router
@@ -29,7 +29,7 @@ _NODES_SHOWN: Final = 3
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
-    "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until"
+    "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until bucket"
 )
 
 EXAMPLES: Final = (
@@ -80,6 +80,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("to do", safe_line(status.advice)),
         ("node", status.node),
         ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
+        *(_bucket(status.bucket) if status.bucket else ()),
         ("copies", _copies(report)),
         ("paused", f"sends no copies until {rfc3339(status.paused_until.timestamp())}" if status.paused_until else ""),
         ("repair", _repair(status.repair)),
@@ -105,6 +106,17 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
     for name, fact in facts:  # an empty one gives no line
         lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
     return lines
+
+
+def _bucket(used: BucketUsage) -> list[tuple[str, str]]:
+    requests = f"{used.puts:,} PUT, {used.gets:,} GET, {used.lists:,} LIST, {used.deletes:,} DELETE"
+    sizes = f"{show_size(used.uploaded_bytes)} up, {show_size(used.downloaded_bytes)} down"
+    waiting = f"; {show_size(used.spool_bytes)} still to upload" if used.spool_bytes else ""
+    budget = (
+        f"{show_size(used.upkeep_bytes)} of {show_size(used.budget_bytes)} and {used.upkeep_requests:,} of "
+        f"{used.budget_requests:,} requests used this month to check the bucket and free space"
+    )
+    return [("bucket", f"this month {sizes}; {requests}{waiting}"), ("budget", budget)]
 
 
 def _reachable(status: Status) -> str:

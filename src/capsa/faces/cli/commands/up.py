@@ -20,6 +20,7 @@ from capsa.api.home.addresses import (
 from capsa.api.home.folder import Home
 from capsa.api.home.router import apply_option
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
+from capsa.core.bucket.access import check_endpoint, check_region, check_store
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import parse_count, parse_rate_limit, parse_size
@@ -37,11 +38,14 @@ EXPLANATION: Final = (
     "Options are remembered in the file capsa.toml in the home. With --capacity 0 it stores nothing for others.\n\n"
     "Two nodes that accept no connections reach each other through a member that does: it passes on what it cannot "
     "read.\n\n"
-    "The first --map-port on allows the router that this computer is behind. To allow another, start once with off."
+    "The first --map-port on allows the router that this computer is behind. To allow another, start once with off.\n\n"
+    "--store is for a node that stores nothing yet, and needs --capacity. Without --store-credentials, the key comes "
+    "from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
 )
 EXAMPLES: Final = (
     ("capsa up", "listen on port 4747, and use up to half of the free space for others"),
     ("capsa up --capacity 200GB --zone attic", "use at most 200 GB, and name the place of this computer"),
+    ("capsa up --store s3://pool/attic --capacity 2TB", "keep what this node stores in a bucket"),
     ("capsa up --map-port on", "at home: have the router let other members connect"),
     ("capsa up --listen none --peer tcp://192.0.2.7:4747", "behind a router: only connect to others"),
     ("capsa up --s3 127.0.0.1:4750", "let programs store files here by S3, with keys of 'capsa access'"),
@@ -56,6 +60,10 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--peer", action="append", metavar="URL", help="a member's address to connect to first")
     parser.add_argument("--advertise", action="append", metavar="URL", help="address that others connect to, or none")
     parser.add_argument("--capacity", metavar="SIZE", help="space for others' files (default: half of the free space)")
+    parser.add_argument("--store", metavar="s3://BUCKET/PREFIX", help="store in a bucket, not on this disk")
+    parser.add_argument("--store-endpoint", metavar="URL", help="address of the bucket's service (default: Amazon)")
+    parser.add_argument("--store-region", metavar="NAME", help="region of the bucket, if the service asks for it")
+    parser.add_argument("--store-credentials", metavar="FILE", help="file with the bucket's access key, or none")
     parser.add_argument(
         "--owner-limit", metavar="SIZE|25%", help="most space for one owner's files (default: a fair share)"
     )
@@ -111,6 +119,10 @@ def settings_of(options: Namespace) -> HomeSettings:
         peers=None if options.peer is None else peer_addresses(options.peer, "--peer"),
         advertise=None if options.advertise is None else advertised_addresses(options.advertise, "--advertise"),
         capacity=None if options.capacity is None else parse_size(options.capacity),
+        store=None if options.store is None else check_store(options.store),
+        store_endpoint=None if options.store_endpoint is None else check_endpoint(options.store_endpoint),
+        store_region=None if options.store_region is None else check_region(options.store_region),
+        store_credentials=None if options.store_credentials is None else _file(options.store_credentials),
         zone=None if options.zone is None else check_name(options.zone),
         owner_limit=None if options.owner_limit is None else parse_limit(options.owner_limit),
         relay=None if options.relay is None else check_relay(parse_count(options.relay)),
@@ -122,10 +134,10 @@ def settings_of(options: Namespace) -> HomeSettings:
         s3=None if options.s3 is None else check_http(options.s3, "--s3", S3_PORT),
         dav=None if options.dav is None else check_http(options.dav, "--dav", DAV_PORT),
         log=options.log,
-        log_file=None if options.log_file is None else _log_file(options.log_file),
+        log_file=None if options.log_file is None else _file(options.log_file),
     )
 
 
-def _log_file(typed: str) -> str:
-    """Return the absolute path of a log; empty for none."""
+def _file(typed: str) -> str:
+    """Return the absolute path of a file; empty for none."""
     return "" if typed in {"", NOWHERE} else str(Path(expanded(typed)).absolute())

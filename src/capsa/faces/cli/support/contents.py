@@ -157,10 +157,11 @@ def _settings(root: Path) -> tuple[HomeSettings, str]:
 
 
 def _shown(settings: HomeSettings) -> dict[str, object]:
-    """Return the settings that are set, without what may be a password in a command, or the name of a folder."""
+    """Return the settings that are set, without what may be a password in a command, or names of places."""
     shown = {name: value for name, value in asdict(settings).items() if value is not None}
-    if settings.on_problem:
-        shown["on_problem"] = HIDDEN
+    shown |= {
+        name: HIDDEN for name in ("on_problem", "store", "store_endpoint", "store_credentials") if shown.get(name)
+    }
     if settings.keep:
         shown["keep"] = [replace(rule, folder=HIDDEN, key=HIDDEN, exclude=()) for rule in settings.keep]
     return shown

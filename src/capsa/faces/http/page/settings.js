@@ -38,9 +38,9 @@ export async function show(_place, main) {
   });
 }
 
-const space = ({ capacity, used, free }, { copies, holders, suggested }) => group("Space and copies",
+const space = ({ capacity, used, free, in_bucket }, { copies, holders, suggested }) => group("Space and copies",
   single("Space for the others", `Up to ${size(capacity)}; they use ${used ? size(used) : "none yet"}.`,
-    `This disk has ${size(free)} free. Give about as much as you store yourself, for each of your copies. If you give less than is used, nothing is deleted before it is safe elsewhere.`,
+    `${in_bucket ? "This computer stores in a bucket, which may be billed by size." : `This disk has ${size(free)} free.`} Give about as much as you store yourself, for each of your copies. If you give less than is used, nothing is deleted before it is safe elsewhere.`,
     "Gigabytes", { type: "number", min: 0, max: 1e7, step: "any", value: Number((capacity / 1e9).toPrecision(4)) }, (value) => change({ capacity: Math.round(value * 1e9) })),
   single("Copies of your files", `On ${count(copies, "other computer")}, besides this one.${suggested > copies ? ` ${suggested} would be safer.` : ""}`,
     `${count(holders, "other computer offers", "other computers offer")} space. More copies are also made of all that you have stored.`,

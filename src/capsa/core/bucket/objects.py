@@ -1,0 +1,139 @@
+"""The object format: a segment, and behind it a summary from which the index is rebuilt with one small request.
+
+The summary repeats the segment's records without the payloads of blocks, and without padding. The segment's secret
+stays on the node: in an object it is all zeros. Equal names mean equal bytes, so a write may be repeated.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.core.ids import Buffer, NodeId
+from capsa.core.store.segments import (
+    RECORD_HEADER_SIZE,
+    SECRET_SIZE,
+    SEGMENT_HEADER_SIZE,
+    RecordHeader,
+    RecordKind,
+    SegmentHeader,
+    decode_record_header,
+    encode_record_header,
+    encode_segment_header,
+    padded_size,
+    record_size,
+)
+from capsa.errors import FormatError
+
+OBJECTS: Final = "segments"
+"""Their folder, below the prefix."""
+SEGMENT_SIZE: Final = 16 * 1024 * 1024
+SEGMENT_SIZE_MAX: Final = 256 * 1024 * 1024
+"""An object is in memory while it is written."""
+_NAME: Final = re.compile(rf"{OBJECTS}/(0\d{{9}})-([0-9a-f]{{16}})-(\d{{2,9}})-(\d{{1,9}})-([0-9a-f]{{32}})", re.ASCII)
+
+
+class ObjectName(Struct, frozen=True):
+    """A segment's `number`, the `node` that wrote it, its bytes and those of the summary, and the summary's hash."""
+
+    number: int
+    node: str
+    segment_size: int
+    summary_size: int
+    digest: str
+
+    def __str__(self) -> str:
+        return f"{OBJECTS}/{self.number:010}-{self.node}-{self.segment_size}-{self.summary_size}-{self.digest}"
+
+    @property
+    def size(self) -> int:
+        """Return the bytes of the whole object."""
+        return self.segment_size + self.summary_size
+
+
+class Record(Struct, frozen=True):
+    """A record whose header begins at `offset`. In a summary, the `payload` of a block is empty."""
+
+    offset: int
+    header: RecordHeader
+    payload: bytes
+
+    @property
+    def start(self) -> int:
+        """Return where the payload begins."""
+        return self.offset + RECORD_HEADER_SIZE
+
+    @property
+    def stop(self) -> int:
+        """Return where the payload ends."""
+        return self.start + self.header.length
+
+    @property
+    def is_block(self) -> bool:
+        return self.header.kind is RecordKind.BLOCK
+
+    def matches(self, payload: Buffer) -> bool:
+        """Whether these bytes are the record's payload."""
+        return blake3(payload).digest() == self.header.id
+
+    def summarised(self) -> Record:
+        """Return the record as a summary has it."""
+        return Record(self.offset, self.header, b"") if self.is_block else self
+
+
+def short_id(node: NodeId) -> str:
+    """Return a node's id as the names of objects have it."""
+    return node[:8].hex()
+
+
+def public_header(number: int) -> SegmentHeader:
+    """Return the header that a segment has in an object."""
+    return SegmentHeader(number, bytes(SECRET_SIZE))
+
+
+def parse_name(text: str) -> ObjectName | None:
+    """Return what a name says; None if capsa gives no such name."""
+    if not (match := _NAME.fullmatch(text)):
+        return None
+    name = ObjectName(int(match[1]), match[2], int(match[3]), int(match[4]), match[5])
+    fits = name.summary_size + SEGMENT_HEADER_SIZE <= name.segment_size <= SEGMENT_SIZE_MAX
+    return name if fits and str(name) == text else None
+
+
+def encode_object(number: int, node: str, records: Sequence[Record]) -> tuple[ObjectName, list[bytes]]:
+    """Return an object's name, and its bytes in pieces. The records follow each other without gaps."""
+    segment = public_header(number)
+    pieces, summary = [encode_segment_header(segment)], bytearray()
+    for record in records:
+        header, length = encode_record_header(segment, record.offset, record.header), record.header.length
+        pieces += filter(None, (header, record.payload, bytes(padded_size(length) - length)))
+        summary += header + record.summarised().payload
+    name = ObjectName(number, node, sum(map(len, pieces)), len(summary), _digest(summary))
+    return name, [*pieces, bytes(summary)]
+
+
+def decode_summary(name: ObjectName, summary: bytes) -> list[Record]:
+    """Return the records of an object; `FormatError` unless this is the summary that its name describes."""
+    segment, records = public_header(name.number), list[Record]()
+    at, offset = 0, SEGMENT_HEADER_SIZE
+    while header := decode_record_header(segment, offset, summary[at : at + RECORD_HEADER_SIZE]):
+        start = at + RECORD_HEADER_SIZE
+        at = start if header.kind is RecordKind.BLOCK else start + header.length
+        records.append(Record(offset, header, summary[start:at]))
+        offset += record_size(header.length)
+    if (at, offset) != (len(summary), name.segment_size) or not is_summary(name, summary):
+        raise FormatError("The summary of an object is damaged.")
+    return records
+
+
+def is_summary(name: ObjectName, data: Buffer) -> bool:
+    """Whether these bytes have the hash that the name gives."""
+    return _digest(data) == name.digest
+
+
+def _digest(summary: Buffer) -> str:
+    return blake3(summary).hexdigest(16)

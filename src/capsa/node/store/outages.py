@@ -1,0 +1,34 @@
+"""Go offline while the store's bucket is down, so that other nodes treat this one as any holder that is away.
+
+They keep counting its copies for a while, and then make them elsewhere. If it stayed, its copies would count for ever.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from capsa.errors import CapsaError
+from capsa.net.pool import Pool
+
+OFFLINE_AFTER_SECONDS: Final = 300.0
+_LOOK_SECONDS: Final = 10.0
+
+_log = logging.getLogger(__name__)
+
+
+async def follow_outages(outage: Callable[[], CapsaError | None], pool: Pool) -> None:
+    """Suspend the pool once there has been an `outage` for some minutes, and resume it afterwards; until cancelled."""
+    down_s = 0.0
+    while True:
+        await asyncio.sleep(_LOOK_SECONDS)
+        if outage() is None:
+            if down_s:
+                _log.info("The bucket answers again.")
+            down_s = 0.0
+            pool.resume()
+        elif (down_s := down_s + _LOOK_SECONDS) == OFFLINE_AFTER_SECONDS:
+            _log.warning("This node goes offline until its bucket answers again.")
+            pool.suspend("This node is offline until its bucket answers again.")

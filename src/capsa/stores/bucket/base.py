@@ -1,0 +1,71 @@
+"""The `Bucket` interface: the objects below one prefix. The simulated world implements it, too.
+
+A call is one attempt, without a time limit; it may have happened though it failed or was cancelled. Names are relative
+to the prefix. Errors reach other members, so they name neither the bucket nor its key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Protocol
+
+from msgspec import Struct
+
+from capsa.errors import CapsaError, OverstrainedError
+
+FOLDER: Final = "store/bucket"
+"""What a home keeps of a store in a bucket. A capsa that knows no buckets does not look there."""
+WAIT_HINT: Final = "Check the service and the network. A running node tries again by itself."
+
+
+class BucketError(OverstrainedError):
+    """The bucket cannot be used now. That says nothing about its objects."""
+
+
+class BucketRefusedError(BucketError):
+    """The same, and it is no use to ask again at once."""
+
+
+def fresh(error: CapsaError) -> CapsaError:
+    """Return a copy of an error without its traceback, which keeps blocks in memory and grows with each `raise`."""
+    return type(error)(error.message, error.hint)
+
+
+class ObjectInfo(Struct, frozen=True):
+    """An object's size in bytes, and an `etag` that changes with its content."""
+
+    name: str
+    size: int
+    etag: str
+
+    @property
+    def stamp(self) -> str:
+        """Return both in one."""
+        return f"{self.size} {self.etag}"
+
+
+class Bucket(Protocol):
+    """All methods raise `BucketError`."""
+
+    location: str
+    """Tells this prefix from all others."""
+    page_size: int
+
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        """Write an object whole or not at all, and return its etag; `NoSpaceError` at the quota."""
+        ...
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        """Return a range that is not empty, as far as the object has it; None if the bucket has no such object.
+
+        Where the object ends before `start`, its size and etag may be given as 0 and empty.
+        """
+        ...
+
+    async def page(self, folder: str, after: str) -> list[ObjectInfo]:
+        """Return the next `page_size` objects of a folder, by name; fewer only at its end."""
+        ...
+
+    async def delete(self, name: str) -> None:
+        """Delete an object, if it is there."""
+        ...

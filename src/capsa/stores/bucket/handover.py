@@ -1,0 +1,55 @@
+"""Move what a home's disk store has into its store in a bucket, such as the catalog that `recover` fetched."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from typing import Final
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
+from capsa.errors import FormatError, IntegrityError
+from capsa.stores.commit import Committer, KeepSigned, PutBlocks, Request
+from capsa.stores.disk import Disk, DiskFile, file_status
+from capsa.stores.index import value_of
+from capsa.stores.log import segment_name, segment_numbers
+from capsa.stores.recovery.startup import open_index, remove_index
+from capsa.stores.scan import scan
+
+_INDEX: Final = "store/index.db"
+_SEGMENTS: Final = "store/segments"
+_BATCH_SIZE: Final = 8 * 1024 * 1024
+
+
+def keeps_files(disk: Disk) -> bool:
+    """Whether the disk store has claims that are not released."""
+    if file_status(disk, _INDEX) is None:
+        return False
+    with closing(open_index(disk, _INDEX)) as index:
+        return index.stats(None).claims > 0
+
+
+def hand_over(disk: Disk, committer: Committer) -> None:
+    """Commit the disk store's blocks, claims and releases, and remove each file then. A repeat goes on."""
+    remove_index(disk, _INDEX)
+    with suppress(FileNotFoundError):
+        disk.remove("store/reserve")
+    for number in segment_numbers(disk, _SEGMENTS):
+        name = segment_name(_SEGMENTS, number)
+        with suppress(FormatError), closing(disk.open(name)) as file:  # one with a damaged header stays
+            for requests in batched(_requests(file), size_max=_BATCH_SIZE, size=lambda request: request.size):
+                for error in filter(None, committer.commit(requests)):
+                    raise error
+            disk.remove(name)
+
+
+def _requests(file: DiskFile) -> Iterator[Request]:
+    for found in scan(file, decode_segment_header(file.read(0, SEGMENT_HEADER_SIZE)), SEGMENT_HEADER_SIZE):
+        if found.intact and found.header.kind is RecordKind.BLOCK:
+            yield PutBlocks(ClaimId(found.header.claim), [(BlockId(found.header.id), found.payload)])
+        elif found.intact:
+            with suppress(IntegrityError):
+                if isinstance(value := value_of(found.header, found.payload), ClaimPart | ReleaseNote):
+                    yield KeepSigned(value)

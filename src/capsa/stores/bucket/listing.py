@@ -1,0 +1,132 @@
+"""Compare the bucket with the table: take in the objects that it lacks, and find those that are gone or changed.
+
+With an empty table, that rebuilds the store. A listing only raises a suspicion; `upkeep` asks for the object itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final, TypeAlias
+
+from blake3 import blake3
+
+from capsa.core.batches import batched
+from capsa.core.bucket.objects import OBJECTS, ObjectName, Record, decode_summary, parse_name, public_header
+from capsa.core.store.segments import SEGMENT_HEADER_SIZE
+from capsa.errors import FormatError
+from capsa.runtime import Lane, in_parallel
+from capsa.stores.bucket.base import BucketError, ObjectInfo
+from capsa.stores.bucket.context import BucketContext
+from capsa.stores.bucket.lease import Lease
+from capsa.stores.bucket.requests import AT_ONCE
+from capsa.stores.bucket.table import StoredObject
+from capsa.stores.scan import scan
+
+Found: TypeAlias = tuple[ObjectName, str, list[Record]]
+"""An object's name, stamp and summary."""
+
+_SUMMARIES_SIZE: Final = 8 * 1024 * 1024
+"""Bytes of summaries that are in memory at once."""
+_LAST_NAME: Final = f"{OBJECTS}/~"
+_TOLD_EVERY: Final = 10_000
+
+_log = logging.getLogger(__name__)
+
+
+class Listing:
+    """One comparison, which calls `take_in` on the disk lane.
+
+    Objects up to the number `settled` were given up once, or are another process's: they are read whole.
+    """
+
+    def __init__(
+        self, context: BucketContext, lease: Lease, take_in: Callable[[Sequence[Found]], None], settled: int
+    ) -> None:
+        self._context = context
+        self._lease = lease
+        self._take_in = take_in
+        self._settled = settled
+        self._reading_whole = asyncio.Lock()
+        self.objects = 0
+        self.suspects = set[int]()
+        self.unreadable = 0
+        self.error = BucketError("")
+        """That of the last unreadable object."""
+
+    async def compare(self) -> None:
+        """Go through the bucket; `BucketError` if it stops answering. What was taken in until then stays."""
+        after, page = "", list[ObjectInfo]()
+        while page := await self._context.requests.page(OBJECTS, page):
+            await self._compare(page, after, page[-1].name)
+            after = page[-1].name
+        await self._compare([], after, _LAST_NAME)
+
+    async def _compare(self, page: Sequence[ObjectInfo], after: str, last: str) -> None:
+        context, listed = self._context, {one.name: one for one in page if after < one.name <= last}
+        uploading = context.disk.spooled  # first: from there, a segment goes into the table
+        stamps, before = dict[int, str](), self.objects
+        self.objects += len(listed)
+        for stored in await context.run(Lane.CARE, context.table.between, after, last):
+            if not stored.is_unchanged(info := listed.pop(str(stored.name), None)):
+                self.suspects.add(stored.number)
+            elif info is not None and info.stamp != stored.stamp:
+                stamps[stored.number] = info.stamp
+        if stamps:
+            await context.run(Lane.DISK, context.table.set_stamps, stamps)
+        names = (name for name in map(parse_name, listed) if name and name.number not in uploading)
+        new = [name for name in names if await context.is_ours(name.node)]
+        for some in batched(new, 4 * AT_ONCE, size_max=_SUMMARIES_SIZE, size=lambda name: name.summary_size):
+            if found := [one for one in await in_parallel(self._fetch, some, AT_ONCE) if one]:
+                await context.run(Lane.DISK, self._take_in, found)
+            if len(found) < len(some):
+                await self._lease.renew(marking=False)
+        if new and before // _TOLD_EVERY < self.objects // _TOLD_EVERY:
+            _log.info("the index has %d objects of the bucket so far", self.objects)
+
+    async def _fetch(self, name: ObjectName) -> Found | None:
+        requests = self._context.requests
+        try:
+            if name.number > self._settled and name.summary_size:
+                if (found := await requests.get(str(name), name.segment_size, name.size)) is None:
+                    return None
+                with suppress(FormatError):
+                    return name, found[1].stamp, await self._context.run(Lane.CARE, decode_summary, name, found[0])
+            async with self._reading_whole:
+                if (found := await requests.get(str(name), 0, name.segment_size)) is None:
+                    return None
+                return name, found[1].stamp, await self._context.run(Lane.CARE, _salvage, name, found[0])
+        except BucketError as error:
+            self.unreadable, self.error = self.unreadable + 1, error
+            return None
+
+
+def add_found(context: BucketContext, found: Sequence[Found]) -> None:
+    """Put objects into the table, behind all segments that are there. On the disk lane."""
+    number, objects = max((context.table.highest(), *context.disk.spooled)), []
+    for name, stamp, records in found:
+        number = max(number + 1, name.number)
+        # Its "secret" only tells it from another segment that the index may know under this number.
+        objects.append((StoredObject(number, name, stamp, blake3(str(name).encode()).digest()), records))
+    context.table.add(objects)
+
+
+def _salvage(name: ObjectName, data: bytes) -> list[Record]:
+    """Return the summary of the intact records in a segment's bytes."""
+    found = scan(_Download(data), public_header(name.number), SEGMENT_HEADER_SIZE)
+    return [Record(one.offset, one.header, one.payload).summarised() for one in found if one.intact]
+
+
+class _Download:
+    """A `ReadableFile` in memory."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+
+    def read(self, offset: int, size: int) -> bytes:
+        return self._data[offset : offset + size]
+
+    def size(self) -> int:
+        return len(self._data)

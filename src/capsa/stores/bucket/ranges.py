@@ -1,0 +1,117 @@
+"""Read ranges of objects, and read ahead where nearly all blocks are asked for in order, as in a restore.
+
+Downloads cost money. A reader that takes every other block from another holder gets exactly what it asks for.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final, TypeAlias
+
+from capsa.core.bucket.objects import ObjectName
+from capsa.core.ids import Buffer
+from capsa.runtime import TaskOwner, loop_time
+from capsa.stores.bucket.base import BucketError
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.bucket.table import StoredObject
+
+_WINDOW_SIZE: Final = 4 * 1024 * 1024
+_WINDOWS_AHEAD: Final = 3
+_WINDOWS_MAX: Final = 8
+_IDLE_SECONDS: Final = 5.0
+"""After which a window is dropped that no read came near."""
+_HISTORY: Final = 128
+_HISTORY_SECONDS: Final = 10.0
+_WINDOWS_JUDGED: Final = 4
+_DENSE_SHARE: Final = 0.7
+"""Reads are in order if they took this share of the `_WINDOWS_JUDGED` windows before."""
+
+_Key: TypeAlias = tuple[ObjectName, int]
+"""An object, and the offset of a window in it."""
+
+
+class RangeReader(TaskOwner):
+    """Keeps a few windows in memory, for seconds."""
+
+    def __init__(self, requests: Requests, segment_size: int) -> None:
+        self._requests = requests
+        self._segment_size = segment_size
+        self._size = min(_WINDOW_SIZE, segment_size // _WINDOWS_JUDGED)
+        self._history = deque[tuple[int, int, float]](maxlen=_HISTORY)
+        """Position in the whole log, size and time of the last reads."""
+        self._windows: dict[_Key, tuple[int, asyncio.Task[bytes], asyncio.TimerHandle]] = {}
+
+    async def read(self, stored: StoredObject, start: int, stop: int) -> bytes:
+        """Ask the bucket for a range; fewer bytes mean that the object is gone or too short."""
+        found = await self._requests.get(str(stored.name), start, stop) if start < stop else None
+        return found[0] if found else b""
+
+    async def read_block(self, stored: StoredObject, start: int, stop: int, following: StoredObject | None) -> Buffer:
+        """As `read`, from windows if they have it. A block that is asked for again comes from the bucket."""
+        position, now = self._position(stored, start), loop_time()
+        recent = {at: size for at, size, then in self._history if now - then < _HISTORY_SECONDS}
+        self._history.append((position, stop - start, now))
+        if position in recent:
+            return await self.read(stored, start, stop)
+        offsets, span = range(start - start % self._size, stop, self._size), _WINDOWS_JUDGED * self._size
+        for key, (at, task, timer) in list(self._windows.items()):
+            if position - span < at <= position - 2 * self._size and task.done():
+                timer.cancel()
+                del self._windows[key]
+        if sum(size for at, size in recent.items() if -self._size < position - at <= span) >= _DENSE_SHARE * span:
+            for one, offset in islice(self._behind(stored, start, following), _WINDOWS_AHEAD):
+                self._open(one, offset)
+        tasks = [window[1] for offset in offsets if (window := self._windows.get((stored.name, offset)))]
+        if tasks and len(tasks) == len(offsets):
+            if pending := [task for task in tasks if not task.done()]:
+                await asyncio.wait(pending)
+            pieces = [
+                memoryview(task.result())[max(0, start - offset) : stop - offset]
+                for offset, task in zip(offsets, tasks, strict=True)
+            ]
+            if sum(map(len, pieces)) == stop - start:
+                return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        return await self.read(stored, start, stop)
+
+    def _position(self, stored: StoredObject, offset: int) -> int:
+        return stored.number * self._segment_size + offset
+
+    def _behind(
+        self, stored: StoredObject, start: int, following: StoredObject | None
+    ) -> Iterator[tuple[StoredObject, int]]:
+        """Yield the windows that begin behind an offset."""
+        for one, first in ((stored, (start // self._size + 1) * self._size), (following, 0)):
+            if one is not None:
+                yield from ((one, offset) for offset in range(first, one.name.segment_size, self._size))
+
+    def _open(self, stored: StoredObject, offset: int) -> None:
+        """Begin to fetch a window if there is room, or keep it for longer."""
+        key = (stored.name, offset)
+        if key in self._windows:
+            task = self._drop(key)
+        elif self._tasks is not None and len(self._windows) < _WINDOWS_MAX:
+            task = self._tasks.create_task(self._fetch(stored, offset))
+        else:
+            return
+        self._keep(key, self._position(stored, offset), task)
+
+    def _keep(self, key: _Key, position: int, task: asyncio.Task[bytes]) -> None:
+        def expire() -> None:
+            if not self._drop(key).done():  # it takes memory until then
+                self._keep(key, position, task)
+
+        self._windows[key] = position, task, asyncio.get_running_loop().call_later(_IDLE_SECONDS, expire)
+
+    def _drop(self, key: _Key) -> asyncio.Task[bytes]:
+        _, task, timer = self._windows.pop(key)
+        timer.cancel()
+        return task
+
+    async def _fetch(self, stored: StoredObject, offset: int) -> bytes:
+        try:
+            return await self.read(stored, offset, min(offset + self._size, stored.name.segment_size))
+        except BucketError:  # the reader asks for itself, and gets the error
+            return b""

@@ -1,0 +1,103 @@
+"""The one place where requests to a bucket are counted, limited in time, and repeated."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeVar
+
+from capsa.core.bucket.budget import Usage, month_of
+from capsa.runtime import Clock, Entropy
+from capsa.stores.bucket.base import WAIT_HINT, Bucket, BucketError, BucketRefusedError, ObjectInfo
+
+R = TypeVar("R")
+
+AT_ONCE: Final = 32
+"""Small reads that one caller has under way: a thousand proofs are due within ten seconds."""
+_ANSWER_SECONDS: Final = 5.0
+_DOWNLOAD_RATE: Final = 200_000
+"""Bytes a second that a first attempt must reach. Each further one has twice the time."""
+_PAUSES: Final = (0.25, 1.0, 4.0)
+"""Most seconds before each repeat."""
+
+
+class Requests:
+    """A bucket's methods, which raise only once four attempts have failed."""
+
+    def __init__(self, bucket: Bucket, clock: Clock, entropy: Entropy) -> None:
+        self._bucket = bucket
+        self._clock = clock
+        self._entropy = entropy
+        self.months: dict[str, Usage] = {}
+        """All are kept, so that a clock that jumps there and back renews no budget."""
+
+    @property
+    def usage(self) -> Usage:
+        """Return that of this month."""
+        month = month_of(self._clock.now())
+        return self.months.setdefault(month, Usage(month))
+
+    async def put(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
+        """Write an object; the first attempt has so many `seconds` to send it."""
+
+        async def attempt() -> str:
+            self.usage.puts += 1
+            return await self._bucket.put(name, pieces)
+
+        etag = await self._repeat(attempt, seconds)
+        self.usage.uploaded_bytes += sum(map(len, pieces))
+        return etag
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        async def attempt() -> tuple[bytes, ObjectInfo] | None:
+            self.usage.gets += 1
+            return await self._bucket.get(name, start, stop)
+
+        found = await self._repeat(attempt, (stop - start) / _DOWNLOAD_RATE)
+        self.usage.downloaded_bytes += len(found[0]) if found else 0
+        return found
+
+    async def look_up(self, name: str) -> ObjectInfo | None:
+        """Return how an object is now. This reads a byte, since the answer to a HEAD names no cause."""
+        found = await self.get(name, 0, 1)
+        return found[1] if found else None
+
+    async def page(self, folder: str, last: Sequence[ObjectInfo] = ()) -> list[ObjectInfo]:
+        """Return the page of a folder that follows the `last` one, by default the first; empty at the end."""
+        after = last[-1].name if last else ""
+
+        async def attempt() -> list[ObjectInfo]:
+            self.usage.lists += 1
+            return await self._bucket.page(folder, after)
+
+        page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, _ANSWER_SECONDS)
+        if page and page[-1].name <= after:
+            raise BucketRefusedError("The bucket does not list its objects in order.", "Use an ordinary bucket.")
+        return page
+
+    async def delete(self, name: str) -> None:
+        async def attempt() -> None:
+            self.usage.deletes += 1
+            await self._bucket.delete(name)
+
+        await self._repeat(attempt, 0.0)
+
+    async def _repeat(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
+        seconds += _ANSWER_SECONDS
+        for pause in _PAUSES:
+            try:
+                return await _within(attempt, seconds)
+            except BucketRefusedError:
+                raise
+            except BucketError:
+                await asyncio.sleep(pause * (0.5 + self._entropy.take(1)[0] / 512))
+            seconds *= 2
+        return await _within(attempt, seconds)
+
+
+async def _within(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
+    try:
+        async with asyncio.timeout(seconds):
+            return await attempt()
+    except TimeoutError:
+        raise BucketError("The bucket does not answer in time.", WAIT_HINT) from None

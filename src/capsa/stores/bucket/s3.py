@@ -1,0 +1,197 @@
+"""A `Bucket` of an S3 service, by obstore: plain PUT, ranged GET, ListObjectsV2 and DELETE, which all of them have."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+from capsa.core.bucket.access import Credentials
+from capsa.errors import CapsaError, NoSpaceError, UsageError
+from capsa.installation import how_to_add
+from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, ObjectInfo
+
+if TYPE_CHECKING:
+    from obstore import ObjectMeta
+    from obstore.store import ClientConfig, S3Config, S3Store
+
+_STATUS: Final = re.compile(r"non-2xx status code: (\d{3})")
+_CODE: Final = re.compile(r"<Code>([A-Za-z.]{1,64})</Code>")
+_MESSAGE: Final = re.compile(r"<Message>([^<]*)")
+_REGION: Final = re.compile(r"<Region>([\w-]{1,63})</Region>", re.ASCII)
+_FULL: Final = re.compile(r"quota|storage ?full|storage cap|insufficient ?(storage|capacity)", re.IGNORECASE)
+"""S3 has no quotas, so each service has its own words. Garage and Backblaze say them with AccessDenied."""
+_CAUSES: Final = {
+    "ConnectionRefused": "the connection was refused",
+    "dns error": "its host name is not found",
+    "InvalidCertificate": "its certificate is not trusted",
+    "InvalidContentType": "it does not speak https",
+    "InvalidListResponse": "its answer is not S3",
+    "TimedOut": "the connection timed out",
+}
+
+
+class S3Bucket:
+    """The prefix `s3://BUCKET/PREFIX`, at Amazon unless there is an `endpoint`.
+
+    `credentials` is called again whenever the service refuses them. `authorities` are further certificates (PEM).
+    """
+
+    page_size = 1000
+
+    def __init__(
+        self, store: str, endpoint: str, region: str, credentials: Callable[[], Credentials], authorities: bytes = b""
+    ) -> None:
+        self.location = f"{store} {endpoint}"
+        self._bucket, _, self._prefix = store.removeprefix("s3://").partition("/")
+        self._endpoint = endpoint
+        self._region = region or "us-east-1"
+        self._credentials = credentials
+        self._authorities = authorities
+        self._client: tuple[S3Store, Credentials, str] | None = None
+
+    def check(self) -> None:
+        """Raise `UsageError` without obstore or credentials. Sends nothing."""
+        self._connect()
+
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        with self._asking(writing=True) as client:
+            written = await client.put_async(name, iter(pieces), use_multipart=False)
+        return _etag(written["e_tag"])
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        with self._asking() as client:
+            try:
+                answer = await client.get_async(name, options={"range": (start, stop)})
+            except Exception as error:
+                if _find(_CODE, str(error)) == "NoSuchKey":  # a bare 404 may be that of a proxy
+                    return None
+                if _find(_STATUS, str(error)) == "416":
+                    return b"", ObjectInfo(name, 0, "")
+                raise
+            info = _info(answer.meta)
+            # One piece has all of an honest answer, and little more of an endless one.
+            data = await anext(aiter(answer.stream(stop - start + 1)), b"")
+        if len(data) != min(stop, info.size) - start:
+            raise BucketError("The bucket sent an answer of the wrong length.", WAIT_HINT)
+        return bytes(data), info
+
+    async def page(self, folder: str, after: str) -> list[ObjectInfo]:
+        with self._asking() as client:
+            async for found in client.list(folder, offset=after or None, chunk_size=self.page_size):
+                return [_info(one) for one in found]
+        return []
+
+    async def delete(self, name: str) -> None:
+        with self._asking() as client:
+            try:
+                await client.delete_async(name)
+            except FileNotFoundError as error:
+                if _find(_CODE, str(error)) != "NoSuchKey":
+                    raise
+
+    @contextmanager
+    def _asking(self, *, writing: bool = False) -> Iterator[S3Store]:
+        """Give the client, and turn its errors into ours. Theirs quote the service, which may repeat the key."""
+        try:
+            client = self._connect() if self._client is None else self._client[0]
+            try:
+                yield client
+            except Exception as error:  # noqa: BLE001 (obstore raises its own, and several of Python's)
+                ours = _explain(str(error), writing=writing)
+                if isinstance(ours, BucketRefusedError):
+                    self._region = _find(_REGION, str(error)) or self._region
+                    if self._connect() is not client:
+                        ours = BucketError(ours.message, ours.hint)
+                raise ours from None
+        except UsageError as error:
+            raise BucketRefusedError(error.message, error.hint) from None
+
+    def _connect(self) -> S3Store:
+        """Return the client for the present credentials and region."""
+        try:
+            from obstore.store import S3Store
+        except ImportError:
+            raise UsageError("A store in a bucket needs the package obstore.", how_to_add("cloud")) from None
+        key = self._credentials()
+        if self._client is not None and self._client[1:] == (key, self._region):
+            return self._client[0]
+        config: S3Config = {"access_key_id": key.key_id, "secret_access_key": key.secret, "region": self._region}
+        config["disable_bulk_delete"] = True
+        options: ClientConfig = {"allow_http": self._endpoint.startswith("http:"), "timeout": "1d"}
+        if key.token:
+            config["session_token"] = key.token
+        if self._endpoint:
+            config["endpoint"] = self._endpoint
+        if self._authorities:
+            options["root_certificate"] = self._authorities
+        try:
+            with _without_aws_variables():
+                client = S3Store(
+                    self._bucket,
+                    prefix=self._prefix or None,
+                    config=config,
+                    client_options=options,
+                    retry_config={"max_retries": 0},
+                )
+        except Exception:  # noqa: BLE001 (as above)
+            raise UsageError(
+                "The bucket's client cannot be set up.", "Check the system's certificates, and tls_authorities."
+            ) from None
+        self._client = client, key, self._region
+        return client
+
+
+@contextmanager
+def _without_aws_variables() -> Iterator[None]:
+    """Hide them from obstore, which would add another token, endpoint or encryption key to what it is given."""
+    overridden = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+    hidden = {name: value for name, value in os.environ.items() if name.startswith("AWS_") and name not in overridden}
+    for name in hidden:
+        os.unsetenv(name)
+    try:
+        yield
+    finally:
+        for name, value in hidden.items():
+            os.putenv(name, value)
+
+
+def _explain(text: str, *, writing: bool) -> CapsaError:
+    """Return what an error of obstore means."""
+    status, code, message = (_find(pattern, text) for pattern in (_STATUS, _CODE, _MESSAGE))
+    said = f"{status} {code}".strip()
+    if code == "AuthorizationHeaderMalformed" or "BareRedirect" in text:
+        return BucketRefusedError("The bucket is in another region.", "Name it with --store-region.")
+    if not status:
+        cause = next((cause for sign, cause in _CAUSES.items() if sign in text), "the connection failed")
+        return BucketError(f"The bucket cannot be reached: {cause}.", WAIT_HINT)
+    if writing and status != "429" and (status == "507" or _FULL.search(f"{code} {message}")):
+        return NoSpaceError("The bucket has reached its quota.", "Raise the quota, or offer less with --capacity.")
+    if status >= "500" or status in ("408", "409", "429") or code == "RequestTimeout":
+        return BucketError(f"The bucket's service is busy or down ({said}).", WAIT_HINT)
+    if code == "NoSuchBucket":
+        return BucketRefusedError("The bucket does not exist.", "Check its name, or create it at the service.")
+    if code == "RequestTimeTooSkewed" or "too old" in message:
+        return BucketRefusedError("The bucket's service has another time than this computer.", "Set the clock.")
+    if code == "InvalidObjectState":
+        return BucketRefusedError("The bucket has archived an object.", "Restore it, and remove the lifecycle rule.")
+    if status in ("401", "403") or "Token" in code:
+        return BucketRefusedError(
+            f"The bucket refuses the credentials{' for writing' if writing else ''} ({said}).",
+            "They may be wrong or expired, and must allow to list, read, write and delete.",
+        )
+    return BucketRefusedError(f"The bucket refuses a request ({said}).", "Check --store and --store-endpoint.")
+
+
+def _find(pattern: re.Pattern[str], text: str) -> str:
+    return match[1] if (match := pattern.search(text)) else ""
+
+
+def _info(meta: ObjectMeta) -> ObjectInfo:
+    return ObjectInfo(meta["path"], meta["size"], _etag(meta["e_tag"]))
+
+
+def _etag(given: str | None) -> str:
+    return (given or "").removeprefix("W/").strip('"')[:128]

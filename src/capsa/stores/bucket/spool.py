@@ -1,0 +1,114 @@
+"""The disk under a store in a bucket: a segment is a file until it is uploaded, and from then on its summary.
+
+So the segment store writes, recovers and reads claims as on any disk. Synchronous, as every `Disk`.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final, NoReturn
+
+from capsa.core.ids import Buffer
+from capsa.core.store.segments import RECORD_HEADER_SIZE, SegmentHeader, encode_record_header, encode_segment_header
+from capsa.stores.bucket.base import FOLDER
+from capsa.stores.bucket.table import ObjectTable, StoredObject
+from capsa.stores.disk import Disk, DiskFile, FileStatus, file_status
+from capsa.stores.log import segment_name, segment_number, segment_numbers
+from capsa.stores.scan import FoundRecord, SummarisedFile
+
+SPOOL: Final = f"{FOLDER}/segments"
+
+
+class SpoolDisk:
+    """A home's disk, on which the objects of a table seem to lie beside the files of the spool."""
+
+    def __init__(self, disk: Disk, table: ObjectTable) -> None:
+        self._disk = disk
+        self._table = table
+        self.spooled = frozenset[int]()
+        """The segments that are not in the bucket yet. Replaced on the disk lane, and read from any thread."""
+        self.make_folder, self.sync_folder, self.rename = disk.make_folder, disk.sync_folder, disk.rename
+        self.remove, self.space, self.database = disk.remove, disk.space, disk.database
+
+    def sweep(self) -> None:
+        """Remove the files that were uploaded, and bring `spooled` up to date. On the disk lane."""
+        files = frozenset(segment_numbers(self._disk, SPOOL))
+        self.spooled = frozenset(number for number in files if self._table.find(number) is None)
+        for number in files - self.spooled:
+            self._disk.remove(segment_name(SPOOL, number))
+
+    def open(self, name: str, *, create: bool = False) -> DiskFile:
+        if (number := _number_of(name)) is None:
+            return self._disk.open(name, create=create)
+        if create:
+            if self._table.find(number) is not None:
+                raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST))
+            self.spooled |= {number}
+            return self._disk.open(name, create=True)
+        if number in self.spooled:
+            with suppress(FileNotFoundError):  # it was uploaded just now
+                return self._disk.open(name)
+        stored = self._table.find(number)
+        return self._disk.open(name) if stored is None else _Summary(self._table, stored)
+
+    def names(self, folder: str) -> list[str]:
+        names = self._disk.names(folder)
+        if folder != SPOOL:
+            return names
+        return sorted({*names, *(segment_name("", number)[1:] for number in self._table.numbers())})
+
+    def file_status(self, name: str) -> FileStatus | None:
+        status = file_status(self._disk, name)
+        if status is None and (number := _number_of(name)) and (stored := self._table.find(number)):
+            return FileStatus(stored.name, stored.name.segment_size)
+        return status
+
+
+def _number_of(name: str) -> int | None:
+    folder, _, last = name.rpartition("/")
+    return segment_number(last) if folder == SPOOL else None
+
+
+class _Summary(SummarisedFile):
+    """A `DiskFile` of which one header or payload can be read at a time. That of a block reads as empty."""
+
+    def __init__(self, table: ObjectTable, stored: StoredObject) -> None:
+        self._table = table
+        self._size = stored.name.segment_size
+        self._header = SegmentHeader(stored.number, stored.secret)
+
+    def records(self, start: int) -> Iterator[FoundRecord]:
+        for one in self._table.records(self._header.number, start):
+            yield FoundRecord(one.offset, one.header, one.payload, intact=one.is_block or one.matches(one.payload))
+
+    def read(self, offset: int, size: int) -> bytes:
+        if not offset:
+            return encode_segment_header(self._header)[:size]
+        for record in reversed(self._table.records(self._header.number, offset - RECORD_HEADER_SIZE, offset + 1)):
+            if offset == record.offset:
+                return encode_record_header(self._header, offset, record.header)[:size]
+            if offset == record.start:
+                return record.payload[:size]
+        return b""
+
+    read_once = read
+
+    def size(self) -> int:
+        return self._size
+
+    def write(self, offset: int, buffers: Sequence[Buffer]) -> NoReturn:
+        raise OSError(errno.EROFS, os.strerror(errno.EROFS))
+
+    def truncate(self, size: int) -> NoReturn:
+        raise OSError(errno.EROFS, os.strerror(errno.EROFS))
+
+    allocate = truncate
+
+    def sync(self) -> None: ...
+
+    def forget(self, start: int, stop: int) -> None: ...
+
+    def close(self) -> None: ...

@@ -1,0 +1,432 @@
+"""The segment store in a bucket.
+
+`put` and `release` return once the spool has their records. `claim`, and all that tells of blocks being kept here, also
+waits for the bucket. While that does not answer they raise `BucketError`: a block is missing only if it says so.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import groupby
+from typing import Final
+
+from capsa.core.bucket.budget import Budget, Usage
+from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import BlockId, Buffer, NodeId
+from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, RefusedError
+from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group, in_parallel, loop_time
+from capsa.stores.base import Scrubbed, first_of
+from capsa.stores.bucket.base import FOLDER, WAIT_HINT, Bucket, BucketError
+from capsa.stores.bucket.context import BucketContext, OpenSegments
+from capsa.stores.bucket.handover import hand_over, keeps_files
+from capsa.stores.bucket.lease import RENEW_SECONDS, Lease
+from capsa.stores.bucket.listing import Found, Listing, add_found
+from capsa.stores.bucket.ranges import RangeReader
+from capsa.stores.bucket.requests import AT_ONCE, Requests
+from capsa.stores.bucket.spool import SPOOL, SpoolDisk
+from capsa.stores.bucket.table import TABLE_NAME, ObjectTable, StoredObject
+from capsa.stores.bucket.upkeep import Upkeep
+from capsa.stores.bucket.uploader import SPOOL_SEGMENTS, Uploader
+from capsa.stores.commit import PutBlocks, Request
+from capsa.stores.disk import Disk, file_status
+from capsa.stores.queries import Place
+from capsa.stores.reader import INDEX_NAME, stretches
+from capsa.stores.recovery.rebuild import Rebuilt
+from capsa.stores.recovery.startup import recover, remove_index
+from capsa.stores.segments import SegmentStore
+from capsa.stores.tables.schema import DAMAGES
+
+_LIST_SECONDS: Final = 6 * 3600.0
+_AGAIN_SECONDS: Final = 1800.0
+"""Between looks at objects that are in doubt."""
+_SAVE_SECONDS: Final = 300.0
+_FIRST_LOOK_SECONDS: Final = 3.0
+"""How long a store that has its index waits for the bucket when it opens."""
+_BOUNDLESS: Final = 2**50
+_REBUILD_ROUNDS: Final = 4
+_UNREADABLE_SHARE: Final = 10
+"""A rebuild does without one object in so many that fail in every round. With more, the service is at fault."""
+_LOCATION: Final = "location"
+"""The table's fact that says with which bucket it was compared in full."""
+
+_log = logging.getLogger(__name__)
+
+
+class BucketStore(SegmentStore):
+    """A `BlockStore` whose segments become objects. `run` raises `RefusedError` when another process has the prefix."""
+
+    reads_at_once = AT_ONCE
+
+    def __init__(
+        self,
+        disk: Disk,
+        bucket: Bucket,
+        *,
+        node: NodeId,
+        predecessors: Callable[[], Awaitable[Collection[NodeId]]],
+        workers: Workers,
+        clock: Clock,
+        entropy: Entropy,
+        budget: Budget,
+        segment_size: int = SEGMENT_SIZE,
+        serving: bool = True,
+        read_only: bool = False,
+        rebuilding: bool = False,
+        settle_s: float = 3 * RENEW_SECONDS,
+    ) -> None:
+        """`predecessors` returns the nodes whose prefix this one may take over.
+
+        Unless it is `serving`, it takes the prefix only when it has something to write. It deletes nothing in the first
+        `settle_s` seconds after that. `rebuilding` makes table and index anew when it opens.
+        """
+        self._table = ObjectTable()
+        self._spool = SpoolDisk(disk, self._table)
+        super().__init__(
+            self._spool,
+            workers=workers,
+            clock=clock,
+            entropy=entropy,
+            folder=FOLDER,
+            segment_size=segment_size,
+            preallocation=0,
+        )
+        requests = Requests(bucket, clock, entropy)
+        self._context = context = BucketContext(
+            requests, self._table, self._spool, workers, clock, short_id(node), self._is_ours, segment_size
+        )
+        self._location = bucket.location.encode()
+        self._find_predecessors = predecessors
+        self._predecessors: set[str] | None = None
+        self._serving = serving
+        self._read_only = read_only
+        self._rebuilding = rebuilding
+        self._lease = Lease(context, entropy.take(8).hex(), self._check_unused, settle_s)
+        self._ranges = RangeReader(requests, segment_size)
+        self._list_at = -math.inf
+        self._is_new = False
+        self._uploader: Uploader
+        self._upkeep: Upkeep
+        self.budget = budget
+
+    # --- how it is
+
+    @property
+    def failure(self) -> CapsaError | None:
+        return super().failure or self._uploader.failure
+
+    @property
+    def outage(self) -> CapsaError | None:
+        """Return why the bucket cannot even be read."""
+        return self._lease.outage
+
+    @property
+    def usage(self) -> Usage:
+        return self._context.requests.usage
+
+    @property
+    def spool_size(self) -> int:
+        """Return the bytes that are not in the bucket yet."""
+        return self._uploader.size
+
+    def space(self) -> tuple[int, int]:
+        """Return free and total bytes: no bound, while the home's disk has room for spool and index."""
+        free, total = self._spool.space()
+        return (_BOUNDLESS, _BOUNDLESS) if free > 4 * SPOOL_SEGMENTS * self._segment_size else (free, total)
+
+    # --- opening
+
+    async def open(self) -> None:
+        """Open it, also while the bucket is down. Without the table, or at a new address, it must answer."""
+        context, lease = self._context, self._lease
+        if self._rebuilding or await context.run(Lane.DISK, file_status, self._spool, TABLE_NAME) is None:
+            await lease.renew(marking=self._serving)  # first, so that a mistyped address leaves nothing behind
+            if self._is_new and lease.refusal:
+                raise lease.refusal
+            if self._is_new and self._rebuilding:
+                raise RefusedError(
+                    "The bucket has nothing to rebuild the index from.", "Check the store in capsa.toml."
+                )
+            await context.run(Lane.DISK, remove_index, self._spool, TABLE_NAME)
+        location = await context.run(Lane.DISK, self._open_table)
+        await context.load_usage()
+        suspects = set[int]()
+        if location != self._location:
+            suspects = await self._fill_table()
+        else:
+            with suppress(BucketError, TimeoutError):
+                async with asyncio.timeout(_FIRST_LOOK_SECONDS):
+                    await lease.renew(marking=self._serving)
+        await super().open()
+        segments = await context.run(Lane.DISK, self._take_over)
+        self._uploader = Uploader(context, segments, lease)
+        self._upkeep = Upkeep(context, segments, lease, self._uploader, self.budget)
+        self._upkeep.suspects = suspects
+        await self._uploader.look()
+
+    async def count(self) -> Rebuilt:
+        """Return what it holds."""
+        stats, loads = await self.stats(), await self._read(self._reading.index.loads)
+        return Rebuilt(len(loads), stats.blocks, stats.claims, len(await self.damaged()))
+
+    def _open_table(self) -> bytes | None:
+        """Open the table, anew if it is damaged; return the location that it is of, or None if it is incomplete."""
+        self._spool.make_folder(SPOOL)
+        self.reserve.make_way()
+        try:
+            self._table.open(self._spool)
+            location = self._table.facts().get(_LOCATION)
+        except DAMAGES:
+            self._table.close()
+            remove_index(self._spool, TABLE_NAME)
+            self._table.open(self._spool)
+            location = None
+        if location is None:
+            remove_index(self._spool, f"{FOLDER}/{INDEX_NAME}")
+        for folder in (FOLDER, "store", ""):
+            self._spool.sync_folder(folder)
+        self._spool.sweep()
+        self.pins.pin_database(TABLE_NAME)
+        return location
+
+    async def _fill_table(self) -> set[int]:
+        """Compare the table with the whole bucket; return the objects that are in doubt."""
+        context = self._context
+        await self._lease.renew(marking=self._serving)
+        await context.run(Lane.DISK, self._table.forget_stamps)  # another service has others
+        for _ in range(_REBUILD_ROUNDS):
+            listing = Listing(context, self._lease, partial(add_found, context), settled=0)
+            await listing.compare()
+            if not listing.unreadable:
+                break
+        if listing.unreadable > max(1, listing.objects // _UNREADABLE_SHARE):
+            raise listing.error
+        await context.run(Lane.DISK, self._table.note, {_LOCATION: self._location})
+        self._listed(listing)
+        if listing.objects:
+            _log.info("the index was brought up to date with the bucket's %d objects", listing.objects)
+        return listing.suspects
+
+    def _take_over(self) -> OpenSegments:
+        assert self._carrier is not None and self._committer is not None
+        if not self._read_only:
+            self._carrier.seal()  # a power failure may have left a gap, at which an upload ends
+            hand_over(self._spool, self._committer)
+        return OpenSegments(self._log, self._writing_index, self._guarding, self._carrier, self._readers)
+
+    async def _is_ours(self, node: str) -> bool:
+        if node == self._context.node:
+            return True
+        if self._predecessors is None:
+            self._predecessors = set(map(short_id, await self._find_predecessors()))
+        return node in self._predecessors
+
+    async def _check_unused(self) -> None:
+        self._is_new = True
+        if await self._context.run(Lane.DISK, keeps_files, self._spool) and not await self._find_predecessors():
+            raise RefusedError(
+                "This node already stores files on its disk, so it cannot change to a bucket.",
+                "Make a new home for the bucket: 'capsa --home DIR join', or 'recover'.",
+            )
+
+    async def close(self) -> None:
+        if self._index is not None:
+            with suppress(CapsaError):
+                await self._context.save_usage()
+        await super().close()
+        await self._workers.run(Lane.DISK, self._table.close)
+
+    # --- what runs beside the callers
+
+    async def run(self) -> None:
+        async with flat_task_group() as group:
+            group.create_task(super().run())
+            group.create_task(self._ranges.run())
+            group.create_task(self._keep_lease())
+            if not self._read_only:
+                group.create_task(self._uploader.run())
+            if self._serving:
+                group.create_task(self._watch())
+
+    async def _keep_lease(self) -> None:
+        lease, save_at, was_down = self._lease, loop_time() + _SAVE_SECONDS, self.outage is not None
+        while True:
+            await asyncio.sleep(RENEW_SECONDS)
+            since = lease.since
+            with suppress(DiskError):
+                await lease.renew(marking=self._serving)
+            if since < lease.since < math.inf:  # another process was there, and may have written
+                self._list_at = min(self._list_at, loop_time() + 3 * RENEW_SECONDS)
+            if lease.outage is not None:
+                self._upkeep.forget_failures()
+            if was_down != (was_down := lease.outage is not None):
+                self._uploader.wake(retry=not was_down)
+            if loop_time() >= save_at:
+                save_at = loop_time() + _SAVE_SECONDS
+                with suppress(CapsaError):
+                    await self._context.save_usage()
+
+    async def _watch(self) -> None:
+        check_at = -math.inf
+        while True:
+            is_list_due = loop_time() >= self._list_at
+            if self.outage is None and (is_list_due or loop_time() >= check_at):
+                check_at = loop_time() + _AGAIN_SECONDS
+                try:
+                    await (self.compare() if is_list_due else self._upkeep.check_suspects())
+                except (DiskError, NoSpaceError) as error:
+                    _log.warning("checking the bucket postponed: %s", error.message)
+                    self._list_at = max(self._list_at, loop_time() + _SAVE_SECONDS)
+            if self._upkeep.has_forgotten:  # the service may have erred
+                self._upkeep.has_forgotten = False
+                self._list_at = min(self._list_at, loop_time() + _AGAIN_SECONDS)
+            self._tell_losses()
+            await asyncio.sleep(RENEW_SECONDS)
+
+    async def compare(self) -> None:
+        """List the bucket now: take in objects that the store lacks, and take out what is gone or changed."""
+        context = self._context
+        async with self._upkeep.compacting:
+            await self._lease.renew(marking=self._serving)
+            settled = await context.run(Lane.CARE, self._table.highest)
+            listing = Listing(context, self._lease, self._take_in, settled)
+            await listing.compare()
+        self._listed(listing)
+        self._upkeep.suspects |= listing.suspects
+        await self._upkeep.check_suspects()
+
+    def _listed(self, listing: Listing) -> None:
+        self._list_at = loop_time() + (_AGAIN_SECONDS if listing.unreadable else _LIST_SECONDS)
+        if listing.unreadable:
+            _log.warning("%d objects in the bucket cannot be read: %s", listing.unreadable, listing.error.message)
+
+    def _take_in(self, found: Sequence[Found]) -> None:
+        """Add objects to the open store, as an opening would find them."""
+        assert self._carrier is not None
+        self._carrier.seal()
+        add_found(self._context, found)
+        try:
+            recover(self._spool, SPOOL, self._writing_index, self._log, self._segment_size, now=int(self._clock.now()))
+        except Exception as error:
+            raise self._log.fail(error) from error
+
+    # --- writing and confirming
+
+    async def _submit(self, request: Request) -> None:
+        async with self._uploader.writing(request.size, blocks=isinstance(request, PutBlocks)):
+            await super()._submit(request)
+
+    async def claim(self, part: ClaimPart) -> None:
+        """Store a claim part. If any of its blocks are here, return only once the bucket has these and the part."""
+        vouched = set[int]()
+        while True:  # again if the part turns out to be lost, or was moved
+            self._lease.check()
+            await super().claim(part)
+            if not (segments := await self._read(self._relied_on, part) - vouched):
+                return
+            await self._uploader.flush(segments)
+            await self._upkeep.vouch(segments)
+            vouched |= segments
+
+    def _relied_on(self, part: ClaimPart) -> set[int]:
+        segments, place = set(self._reading.index.extents(part.ids)), self._reading.index.part_place(part.digest)
+        return segments | {place.segment} if segments and place else segments
+
+    async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
+        while True:
+            spooled = self._spool.spooled
+            if not (blocks := await super()._confirmed(find)):
+                return blocks
+            self._lease.check()
+            segments = await self._read(self._reading.index.extents, blocks)
+            if not (waiting := (spooled | self._spool.spooled).intersection(segments)):
+                return blocks
+            await self._uploader.flush(waiting)
+
+    # --- reading
+
+    async def get(self, block: BlockId) -> Buffer:
+        return (await self._fetch(block, 0, None))[0]
+
+    async def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
+        data, length = await self._fetch(block, offset, size)
+        return bytes(data), length
+
+    async def _fetch(self, block: BlockId, offset: int, size: int | None) -> tuple[Buffer, int]:
+        """Return a sample, or without a `size` the whole block, and its length. It may move while it is read."""
+        for _ in range(3):
+            place, stored, following = await self._read(self._locate, block)
+            if place is None or stored is None:
+                try:
+                    return await super().sample(block, offset, _BOUNDLESS if size is None else size)
+                except IntegrityError:
+                    if (await self._read(self._locate, block))[1] is None:
+                        raise
+                    continue
+            self._lease.check()
+            start, stop = place.offset + offset % max(1, place.length), place.offset + place.length
+            try:
+                if size is None:
+                    data = await self._ranges.read_block(stored, start, stop, following)
+                else:
+                    data = await self._ranges.read(stored, start, stop := min(stop, start + size))
+            except BucketError:
+                self._upkeep.note_failure(stored.number)
+                raise
+            if len(data) == stop - start:
+                return data, place.length
+            await self._upkeep.check(stored)
+            self._tell_losses()
+        raise BucketError("The bucket has an object at one moment, and not at the next.", WAIT_HINT)
+
+    def _locate(self, block: BlockId) -> tuple[Place | None, StoredObject | None, StoredObject | None]:
+        """Return a block's place, its object unless it is in the spool, and the next object."""
+        if (place := self._reading.index.place(block)) is None:
+            return None, None, None
+        return place, self._table.find(place.segment), self._table.find(place.segment + 1)
+
+    async def get_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
+        found = await super().get_several(blocks, size_max) if self._spool.spooled else {}
+
+        async def fetch(stretch: tuple[StoredObject, dict[Place, BlockId]]) -> None:
+            stored, ids = stretch
+            start, stop = min(one.offset for one in ids), max(one.offset + one.length for one in ids)
+            if len(data := await self._ranges.read(stored, start, stop)) == stop - start:
+                found.update((ids[one], data[one.offset - start : one.offset - start + one.length]) for one in ids)
+
+        with suppress(DiskError):
+            self._lease.check()
+            await in_parallel(fetch, await self._read(lambda: [*self._stretches(blocks, size_max)]), AT_ONCE)
+        return first_of(((block, found[block]) for block in blocks if block in found), size_max)
+
+    def _stretches(
+        self, blocks: Sequence[BlockId], size_max: int
+    ) -> Iterator[tuple[StoredObject, dict[Place, BlockId]]]:
+        """Yield the first blocks up to `size_max` bytes, as far as they are in objects: neighbours together."""
+        places, ids = self._reading.index.places(blocks), dict[Place, BlockId]()
+        for block in filter(places.__contains__, blocks):
+            if (size_max := size_max - places[block].length) >= 0:
+                ids[places[block]] = block
+        for number, some in groupby(sorted(ids, key=lambda one: (one.segment, one.offset)), lambda one: one.segment):
+            if stored := self._table.find(number):
+                yield from ((stored, {place: ids[place] for place in run}) for run in stretches(some))
+
+    # --- upkeep
+
+    async def compact(self) -> int:
+        return await self._upkeep.compact()
+
+    async def scrub(self, position: int, size: int) -> Scrubbed:
+        return await self._upkeep.scrub(position, size)
+
+    async def quarantine(self, blocks: Sequence[BlockId]) -> None:
+        self._upkeep.suspects.update(await self._read(self._reading.index.extents, blocks))
+        await super().quarantine(blocks)
+
+    def _unlisted(self) -> dict[int, int]:
+        return {}  # the uploader looks after the spool, and `compare` after the objects

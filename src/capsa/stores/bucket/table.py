@@ -1,0 +1,151 @@
+"""The table of objects: each one's name and summary, so that only the payloads of blocks cost a request.
+
+It is an SQLite database that can be rebuilt from the bucket. Synchronous, from any lane.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from threading import Lock
+from typing import Any, Final
+
+import apsw
+
+from capsa.core.bucket.objects import ObjectName, Record, parse_name
+from capsa.core.store.segments import RecordHeader, RecordKind
+from capsa.errors import HomeError
+from capsa.stores.bucket.base import FOLDER, ObjectInfo
+from capsa.stores.disk import Disk
+from capsa.stores.recovery.startup import closed
+
+TABLE_NAME: Final = f"{FOLDER}/objects.db"
+_VERSION: Final = 1
+_SCHEMA: Final = """
+CREATE TABLE objects (number INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, stamp TEXT NOT NULL, secret BLOB NOT NULL);
+-- A position is the object's number times 2^32, plus the record's offset.
+CREATE TABLE records (position INTEGER PRIMARY KEY, kind INTEGER NOT NULL, length INTEGER NOT NULL, id BLOB NOT NULL,
+    claim BLOB NOT NULL, came INTEGER NOT NULL, payload BLOB NOT NULL);
+CREATE TABLE facts (name TEXT PRIMARY KEY, value BLOB NOT NULL);
+"""
+_SPAN: Final = 2**32
+
+
+@dataclass(frozen=True, slots=True)
+class StoredObject:
+    """An object, with the `number` and `secret` that its segment has in the index.
+
+    Two writers may give the same number to their objects, so this one may be higher than that in the name. `stamp`
+    is that of its `ObjectInfo` when it was written or checked last; empty if unknown.
+    """
+
+    number: int
+    name: ObjectName
+    stamp: str
+    secret: bytes = field(repr=False)
+
+    def is_unchanged(self, info: ObjectInfo | None) -> bool:
+        """Whether the bucket describes it as expected."""
+        return info is not None and (info.stamp == self.stamp if self.stamp else info.size == self.name.size)
+
+
+class ObjectTable:
+    """Raises what the index does (`capsa.stores.tables.schema.ERRORS`)."""
+
+    def __init__(self) -> None:
+        self._connection: apsw.Connection | None = None
+        self._lock = Lock()
+
+    def open(self, disk: Disk) -> None:
+        """Open or make it; `HomeError` if a newer capsa did."""
+        self._connection = db = disk.database(TABLE_NAME, durable=True)
+        version = db.pragma("user_version")
+        if version > _VERSION:
+            raise HomeError("This store was written by a newer capsa.", "Update capsa on this computer.")
+        if not version:
+            with db:
+                db.execute(_SCHEMA)
+                db.pragma("user_version", _VERSION)
+
+    def close(self) -> None:
+        with self._lock:
+            if self._connection is not None:
+                self._connection.close()
+                self._connection = None
+
+    def facts(self) -> dict[str, bytes]:
+        return dict(self._rows("SELECT name, value FROM facts"))
+
+    def note(self, facts: Mapping[str, bytes]) -> None:
+        with self._lock, self._db as db:
+            db.executemany("REPLACE INTO facts VALUES (?, ?)", facts.items())
+
+    def add(self, objects: Iterable[tuple[StoredObject, Sequence[Record]]]) -> None:
+        """Remember objects with their summaries, durably."""
+        with self._lock, self._db as db:
+            for one, records in objects:
+                db.execute(
+                    "INSERT INTO objects VALUES (?, ?, ?, ?)", (one.number, str(one.name), one.stamp, one.secret)
+                )
+                rows = (_row(one.number, record) for record in records)
+                db.executemany("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+
+    def remove(self, number: int) -> None:
+        with self._lock, self._db as db:
+            db.execute("DELETE FROM objects WHERE number = ?", (number,))
+            db.execute("DELETE FROM records WHERE position >= ?1 AND position < ?1 + ?2", (number * _SPAN, _SPAN))
+
+    def set_stamps(self, stamps: Mapping[int, str]) -> None:
+        with self._lock, self._db as db:
+            db.executemany("UPDATE objects SET stamp = ?2 WHERE number = ?1", stamps.items())
+
+    def forget_stamps(self) -> None:
+        self._rows("UPDATE objects SET stamp = ''")
+
+    def numbers(self) -> list[int]:
+        return [number for (number,) in self._rows("SELECT number FROM objects")]
+
+    def highest(self) -> int:
+        """Return the highest number; 0 without objects, or before the table is open."""
+        return int(self._rows("SELECT max(number) FROM objects")[0][0] or 0) if self._connection is not None else 0
+
+    def find(self, number: int) -> StoredObject | None:
+        return next(iter(self._objects("number = ?", number)), None)
+
+    def first_from(self, number: int) -> StoredObject | None:
+        return next(iter(self._objects("number >= ? ORDER BY number LIMIT 1", number)), None)
+
+    def between(self, after: str, last: str) -> list[StoredObject]:
+        """Return the objects whose names come after one, up to and including another."""
+        return self._objects("name > ? AND name <= ?", after, last)
+
+    def records(self, number: int, start: int = 0, stop: int = _SPAN) -> list[Record]:
+        """Return an object's records whose headers begin in a range."""
+        sql, base = "SELECT * FROM records WHERE position >= ? AND position < ?", number * _SPAN
+        return [
+            Record(position - base, RecordHeader(RecordKind(kind), *fields), payload)
+            for position, kind, *fields, payload in self._rows(sql, base + start, base + stop)
+        ]
+
+    def _objects(self, condition: str, *values: apsw.SQLiteValue) -> list[StoredObject]:
+        found = []
+        for number, text, stamp, secret in self._rows(f"SELECT * FROM objects WHERE {condition}", *values):
+            if (name := parse_name(text)) is None:
+                raise apsw.CorruptError("the name of an object is damaged")
+            found.append(StoredObject(number, name, stamp, secret))
+        return found
+
+    def _rows(self, sql: str, *values: apsw.SQLiteValue) -> list[Any]:
+        with self._lock:
+            return self._db.execute(sql, values).fetchall()
+
+    @property
+    def _db(self) -> apsw.Connection:
+        if self._connection is None:
+            raise closed()
+        return self._connection
+
+
+def _row(number: int, record: Record) -> tuple[apsw.SQLiteValue, ...]:
+    header, position = record.header, number * _SPAN + record.offset
+    return position, int(header.kind), header.length, header.id, header.claim, header.came, record.payload

@@ -1,0 +1,211 @@
+"""Make an object of each segment in the spool, and keep the spool small enough for receipts to come in time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager, closing, suppress
+from typing import Final
+
+from capsa.core.bucket.objects import ObjectName, Record, encode_object
+from capsa.core.store.segments import (
+    RECORD_HEADER_SIZE,
+    SEGMENT_HEADER_SIZE,
+    SegmentHeader,
+    decode_record_header,
+    record_size,
+)
+from capsa.errors import CapsaError
+from capsa.runtime import Lane, loop_time, wait_at_most
+from capsa.stores.bucket.base import ObjectInfo, fresh
+from capsa.stores.bucket.context import BucketContext, OpenSegments
+from capsa.stores.bucket.lease import Lease
+from capsa.stores.bucket.spool import SPOOL
+from capsa.stores.bucket.table import StoredObject
+from capsa.stores.index import SegmentState
+from capsa.stores.log import segment_name
+
+SPOOL_SEGMENTS: Final = 4
+"""Blocks wait while so many segments' worth is in the spool. Claims and releases have as much again."""
+_SPOOL_SECONDS: Final = 10.0
+"""They also wait while it takes longer to upload: a home waits 30 seconds for its receipt."""
+_SPOOL_SIZE_MIN: Final = 1024 * 1024
+_AT_ONCE: Final = 3
+_FIRST_RATE: Final = 2_000_000
+"""Bytes a second that are assumed until an upload has shown them."""
+_IDLE_SECONDS: Final = 60.0
+"""Without a write for so long, a segment is uploaded though it is not full and no receipt waits for it."""
+_PAUSE_SECONDS: Final = 5.0
+_PAUSE_SECONDS_MAX: Final = 300.0
+_RECENT_MAX: Final = 1024
+
+
+class Uploader:
+    """Uploads while `run` runs. A failed upload is tried again for ever; its callers get the error meanwhile."""
+
+    def __init__(self, context: BucketContext, segments: OpenSegments, lease: Lease) -> None:
+        self._context = context
+        self._disk = context.disk
+        self._segments = segments
+        self._lease = lease
+        self._rate: float = _FIRST_RATE
+        self._coming = 0
+        self._unseen = 0
+        """Bytes written since `size` was measured."""
+        self._uploading = set[int]()
+        self._wanted = 0
+        """The last segment that is not to wait until it is full."""
+        self._failures: dict[int, CapsaError] = {}
+        self._written = asyncio.Event()
+        self._progress = asyncio.Event()
+        self._retry = asyncio.Event()
+        self.size = 0
+        """Bytes in the spool."""
+        self.recent: dict[int, float] = {}
+        """When the last segments were uploaded, by the loop's time."""
+
+    @property
+    def failure(self) -> CapsaError | None:
+        """Return why nothing reaches the bucket now."""
+        return self._lease.outage or self._lease.refusal or next(iter(self._failures.values()), None)
+
+    def wake(self, *, retry: bool = False) -> None:
+        """Look at the spool again; with `retry`, cut the pauses of failed uploads short."""
+        self._written.set()
+        if retry:
+            _pulse(self._retry)
+
+    @asynccontextmanager
+    async def writing(self, size: int, *, blocks: bool) -> AsyncIterator[None]:
+        """Wait for room in the spool for what is written within the context; raises the `failure` if there is none."""
+        await self._until(lambda: self.size + self._unseen + self._coming < self._limit(blocks=blocks))
+        self._coming += size
+        try:
+            yield
+        finally:
+            self._coming -= size
+            self._unseen += size
+            self.wake()
+
+    def _limit(self, *, blocks: bool) -> float:
+        most = SPOOL_SEGMENTS * self._context.segment_size
+        return min(most, max(_SPOOL_SIZE_MIN, self._rate * _SPOOL_SECONDS)) if blocks else 2 * most
+
+    async def flush(self, segments: Iterable[int]) -> None:
+        """Wait until these segments have left the spool, by upload or by loss; raises the `failure`."""
+        if waiting := self._disk.spooled.intersection(segments):
+            self._wanted = max(self._wanted, *waiting)
+            self.wake()
+            await self._until(lambda: waiting.isdisjoint(self._disk.spooled))
+
+    async def _until(self, holds: Callable[[], bool]) -> None:
+        while not holds():
+            if (failure := self.failure) is not None:
+                raise fresh(failure)
+            await self._progress.wait()
+
+    async def run(self) -> None:
+        """Upload until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                self._written.clear()
+                try:
+                    for state in await self.look():
+                        self._uploading.add(state.number)
+                        group.create_task(self._insist(state))
+                    self._failures.pop(0, None)
+                except CapsaError as error:
+                    self._failures[0] = fresh(error)
+                _pulse(self._progress)
+                if not await wait_at_most(_IDLE_SECONDS, self._written):
+                    self._wanted = max(self._disk.spooled, default=0)
+
+    async def look(self) -> list[SegmentState]:
+        """Measure the spool, and return the segments to upload now."""
+        busy, unseen = frozenset(self._uploading), self._unseen
+        self.size, ready = await self._context.run(Lane.DISK, self._look, busy, self._wanted, self._limit(blocks=True))
+        self._unseen -= unseen
+        return ready
+
+    def _look(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
+        segments, free = self._segments, _AT_ONCE - len(busy)
+        segments.guard.check_pins()
+        self._disk.sweep()
+        states = [state for number in sorted(self._disk.spooled) if (state := segments.index.segment(number))]
+        ready = [state for state in states if state.number not in busy][:free]
+        # Sealed only when its turn has come, so that receipts that wait meanwhile share one object.
+        if ready and ready[-1].number == segments.log.current:
+            if ready[-1].number <= wanted or ready[-1].frontier >= limit:
+                segments.carrier.seal()
+            else:
+                ready.pop()
+        return sum(abs(state.frontier) for state in states), ready
+
+    async def _insist(self, state: SegmentState) -> None:
+        pause = _PAUSE_SECONDS
+        while True:
+            try:
+                await self._upload(state)
+                break
+            except CapsaError as error:
+                self._failures[state.number] = fresh(error)
+            _pulse(self._progress)
+            await wait_at_most(pause, self._retry)
+            pause = min(2 * pause, _PAUSE_SECONDS_MAX)
+        self._uploading.discard(state.number)
+        self.wake(retry=self._failures.pop(state.number, None) is not None)
+
+    async def _upload(self, state: SegmentState) -> None:
+        context = self._context
+        if state.number not in self._disk.spooled:
+            return
+        await self._lease.hold()
+        name, pieces, summary = await context.run(Lane.CARE, self._read, state)
+        if name.segment_size < abs(state.frontier) or not summary:
+            await context.run(Lane.DISK, self._cut, state, name.segment_size if summary else 0)
+            return
+        began = loop_time()
+        etag = await context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
+        del pieces
+        if 2 * name.size >= _SPOOL_SIZE_MIN:
+            self._rate = name.size / max(loop_time() - began, 0.001)
+        self.recent[state.number] = loop_time()
+        if len(self.recent) > _RECENT_MAX:
+            del self.recent[next(iter(self.recent))]
+        stamp = etag and ObjectInfo(str(name), name.size, etag).stamp
+        await context.run(Lane.DISK, self._record, StoredObject(state.number, name, stamp, state.secret), summary)
+        await self._segments.let_go(context, state.number)
+
+    def _read(self, state: SegmentState) -> tuple[ObjectName, list[bytes], list[Record]]:
+        """Return the object for a segment's records up to the first damaged one, and its summary."""
+        segment, records, offset = SegmentHeader(state.number, state.secret), list[Record](), SEGMENT_HEADER_SIZE
+        with suppress(FileNotFoundError), closing(self._disk.open(segment_name(SPOOL, state.number))) as file:
+            while offset < abs(state.frontier):
+                if (header := decode_record_header(segment, offset, file.read(offset, RECORD_HEADER_SIZE))) is None:
+                    break
+                record = Record(offset, header, file.read(offset + RECORD_HEADER_SIZE, header.length))
+                if not record.matches(record.payload):
+                    break
+                records.append(record)
+                offset += record_size(header.length)
+        return *encode_object(state.number, self._context.node, records), [one.summarised() for one in records]
+
+    def _cut(self, state: SegmentState, size: int) -> None:
+        """Give up what lies behind damage in the spool. No receipt was given for it."""
+        self._segments.guard.check_pins()
+        self._segments.index.cut(state.number, size)
+        self._segments.guard.taken_out.append(state.number)
+        if not size:
+            with suppress(FileNotFoundError):
+                self._disk.remove(segment_name(SPOOL, state.number))
+
+    def _record(self, stored: StoredObject, summary: list[Record]) -> None:
+        if self._context.table.find(stored.number) is None:
+            self._context.table.add([(stored, summary)])
+        self._disk.sweep()
+
+
+def _pulse(event: asyncio.Event) -> None:
+    """Wake the tasks that wait now."""
+    event.set()
+    event.clear()

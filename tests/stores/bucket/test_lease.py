@@ -1,0 +1,112 @@
+"""Two processes with one prefix overwrite nothing, and one of them stops."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from capsa.errors import HomeError, RefusedError
+from capsa.testing.store_cast import claim_id, ids_of, make_blocks, running
+from tests.stores.bucket.steps import (
+    LATER,
+    check_bucket_has,
+    check_has,
+    compact_all,
+    keep,
+    segments,
+    virtual,
+)
+from tests.stores.rigs import BucketRig
+
+
+async def serve(store, work=None):
+    """Run a store for a minute; return why it stopped before, if it did."""
+    try:
+        await store.open()
+        async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+            group.create_task(store.run())
+            if work:
+                await work(store)
+    except TimeoutError:
+        return None
+    except (RefusedError, ExceptionGroup) as error:
+        return getattr(error, "exceptions", [error])[0].message
+    finally:
+        await store.close()
+
+
+@pytest.mark.parametrize("markers", [True, False])
+@virtual
+async def test_another_node_is_refused_and_changes_nothing(rig, bucket, markers):
+    async with running(rig.make()) as store:
+        await keep(store, 1)
+    before = dict(bucket.objects) if markers else segments(bucket)
+    bucket.objects, other = dict(before), BucketRig(bucket, node=2)
+    assert "belongs to node aeaqcaibaeaq" in await serve(other.make())
+    assert bucket.objects == before and not other.disk.contents()
+
+
+@pytest.mark.parametrize("lead", [-0.2, -0.08, -0.03, 0, 0.03, 0.08, 0.2])
+@virtual
+async def test_of_two_nodes_that_start_at_once_one_stays(bucket, lead):
+    async def start(node, delay):
+        await asyncio.sleep(delay)
+        return await serve(BucketRig(bucket, node=node).make())
+
+    assert (await asyncio.gather(start(1, 1), start(2, 1 + lead))).count(None) == 1
+
+
+@pytest.mark.parametrize("later", [1, 101, 119])
+@virtual
+async def test_a_copy_of_a_home_stops_having_deleted_nothing_and_its_receipts_hold(rig, bucket, later):
+    async def work(copy):
+        blocks.extend(await keep(copy, 3))
+        await copy.discard(ids_of(pending), LATER)
+        await compact_all(copy)
+
+    async with running(rig.make()) as store:
+        await store.put(claim_id(1), pending := make_blocks(*[3000] * 10, seed=1))
+        blocks = await keep(store, 2)
+        await asyncio.sleep(later)
+        other = BucketRig(bucket, settle_s=60)
+        other.entropy.take(1)
+        assert "A copy of this home" in await serve(other.make(), work)
+        blocks += await keep(store, 1) + await keep(store, 4)
+        await asyncio.sleep(200)
+        await check_has(store, blocks)
+    await check_bucket_has(rig, blocks)
+
+
+@virtual
+async def test_a_command_that_only_reads_leaves_the_prefix_alone(rig, bucket):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+    before = dict(bucket.objects)
+    assert await serve(rig.make(serving=False), lambda store: check_has(store, blocks)) is None
+    assert bucket.objects == before
+    async with running(rig.make(serving=False)) as store:
+        blocks += await keep(store, 2)
+    await check_bucket_has(rig, blocks)
+
+
+@virtual
+async def test_a_successor_takes_over_and_the_old_node_stops_for_good(rig, bucket):
+    heir, blocks = BucketRig(bucket, node=2, predecessors=[1]), []
+
+    async def work(old):
+        blocks.extend(await keep(old, 1))
+        async with running(heir.make()) as store:
+            blocks.extend(await keep(store, 2))
+
+    assert "belongs to node" in await serve(rig.make(), work)
+    assert "belongs to node" in await serve(rig.make())
+    await check_bucket_has(heir, blocks)
+
+
+@virtual
+async def test_a_bucket_of_a_newer_capsa_is_left_alone(rig, bucket):
+    bucket.objects["writers/v2-anything"] = b"x"
+    with pytest.raises(HomeError, match="newer capsa"):
+        await rig.make().open()
+    assert len(bucket.objects) == 1

@@ -1,0 +1,182 @@
+"""A bucket that is busy, hangs, refuses or is full loses nothing; nor does a node that loses power meanwhile."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from itertools import count
+
+import pytest
+
+from capsa.errors import DiskError, NoSpaceError
+from capsa.stores.bucket.base import BucketError
+from capsa.stores.wrappers.verify import VerifyingStore
+from capsa.testing.store_cast import claim_id, claim_part, ids_of, running
+from capsa.testing.world.bucket import SimBucket, Trouble
+from capsa.testing.world.world import simulate
+from tests.stores.bucket.steps import (
+    always,
+    check_bucket_has,
+    check_has,
+    compact_all,
+    keep,
+    object_with,
+    size_of,
+    spool_size,
+    thin_out,
+    virtual,
+)
+from tests.stores.rigs import SEGMENT_SIZE, BucketRig, sim_disk
+from tests.variants import few
+
+
+@pytest.mark.parametrize("trouble", [Trouble.BUSY, Trouble.HANGS, Trouble.UNANSWERED])
+@virtual
+async def test_a_request_that_fails_twice_is_repeated_and_leaves_one_object(rig, bucket, trouble):
+    tries = {}
+    bucket.trouble = lambda *request: trouble if next(tries.setdefault(request, count())) < 2 else None
+    async with running(rig.make()) as store:
+        await check_has(store, blocks := await keep(store, 1))
+    assert all(object_with(bucket, block) for block in blocks)
+
+
+@pytest.mark.parametrize("trouble", list(Trouble))
+@virtual
+async def test_an_outage_is_an_error_and_no_loss_also_over_a_restart(rig, bucket, trouble):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+    bucket.trouble = always(trouble)
+    async with running(VerifyingStore(rig.make())) as store:
+        with pytest.raises(BucketError):
+            await store.get(blocks[0][0])
+        await asyncio.sleep(300)
+        for refused in (store.claimed(ids_of(blocks)), store.sample(blocks[0][0], 0, 9), keep(store, 2, 100)):
+            with pytest.raises(BucketError):
+                await refused
+        assert store.failure and spool_size(rig) < 5 * SEGMENT_SIZE
+        assert (await store.scrub(0, 10**9)).damaged == () and await store.damaged() == []
+        bucket.trouble = always(None)
+        await asyncio.sleep(200)
+        assert store.failure is None and spool_size(rig) == 0
+        await check_has(store, blocks)
+
+
+@pytest.mark.parametrize("method", ["list", "get"])
+@virtual
+async def test_a_rebuild_that_is_cut_short_does_not_pass_for_a_small_store(rig, bucket, method):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1, 100)
+    rig.disk, seen = sim_disk(), count()
+    bucket.trouble = lambda one, name: Trouble.BUSY if one == method and "segments" in name and next(seen) else None
+    with pytest.raises(BucketError):
+        await (store := rig.make()).open()
+    await store.close()
+    bucket.trouble = always(None)
+    async with running(rig.make()) as store:
+        await check_has(store, blocks)
+
+
+@virtual
+async def test_a_full_bucket_serves_and_gets_room_again_also_after_a_restart(rig, bucket):
+    async with running(rig.make()) as store:
+        kept, old = await keep(store, 1), await keep(store, 2, 50)
+        bucket.quota = size_of(bucket)
+        with pytest.raises(NoSpaceError):
+            await keep(store, 3)
+    async with running(rig.make()) as store:
+        await check_has(store, kept)
+        assert isinstance(store.failure, NoSpaceError) and store.outage is None
+        await thin_out(store, 2, old, every=0)
+        await compact_all(store)
+        await asyncio.sleep(1)
+        kept += await keep(store, 3)
+    await check_bucket_has(rig, kept)
+
+
+@virtual
+async def test_a_key_that_only_reads_gets_all_back_but_begins_no_store(rig, bucket):
+    bucket.trouble = only_reading = always(Trouble.REFUSED, "put", "delete")
+    with pytest.raises(BucketError):
+        await rig.make().open()
+    assert not rig.disk.contents()
+    bucket.trouble = always(None)
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+    bucket.trouble = only_reading
+    await check_bucket_has(rig, blocks)
+
+
+@virtual
+async def test_a_bucket_that_seems_empty_is_an_outage(rig, bucket):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+        objects, bucket.objects = bucket.objects, {}
+        with pytest.raises(BucketError, match="none of this node's"):
+            await store.get(blocks[0][0])
+        await asyncio.sleep(60)
+        assert not bucket.objects and await store.damaged() == []
+        bucket.objects = objects
+        await asyncio.sleep(60)
+        await check_has(store, blocks)
+
+
+@virtual
+async def test_a_new_address_is_taken_only_if_the_objects_are_there(rig, bucket):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+    rig.bucket = SimBucket()
+    rig.bucket.location = "elsewhere"
+    with pytest.raises(BucketError, match="none of this node's"):
+        await (store := rig.make()).open()
+    await store.close()
+    rig.bucket.objects = bucket.objects
+    async with running(rig.make()) as store:
+        await check_has(store, blocks)
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("seed", few(range(200), 8))
+def test_what_was_confirmed_outlives_power_failures_full_disks_wipes_and_a_bad_service(seed):
+    bucket, confirmed, numbers = SimBucket(latency_s=0.05), {}, count(1)
+
+    async def main(world):
+        chance, host = world.chance, world.host("node")
+
+        async def work(store):
+            for _ in range(4):
+                with suppress(DiskError, NoSpaceError):
+                    number = next(numbers)
+                    confirmed[number] = blocks = await keep(store, number, chance.randint(1, 20))
+                    if chance.random() < 0.6:
+                        await store.claim(claim_part(claim_id(10_000 + number), blocks[::5]))
+                        confirmed[number] = blocks[::5]
+                        await thin_out(store, number, blocks)
+                    await chance.choice([store.compact, store.compact, store.compare, lambda: store.scrub(0, 10**5)])()
+
+        async def live(host):
+            rig = BucketRig(bucket, host.disk, host.workers)
+            rig.entropy = host.entropy
+            with suppress(BucketError):
+                async with running(rig.make()) as store, asyncio.TaskGroup() as group:
+                    assert not await store.missing([block for blocks in confirmed.values() for block, _ in blocks])
+                    if chance.random() < 0.2:
+                        host.disk.capacity = sum(map(len, host.disk.contents().values())) + chance.randrange(50_000)
+                    for _ in range(2):
+                        group.create_task(work(store))
+
+        bucket.trouble = lambda *_: chance.choice(list(Trouble)) if chance.random() < 0.05 else None
+        capacity = host.disk.capacity
+        for life in count():
+            if life >= 6 and confirmed:
+                break
+            host.fail_power_after(chance.randrange(1, 2500))
+            host.start(live)
+            await host.ended()
+            await host.crash()
+            host.disk.capacity = capacity
+            if chance.random() < 0.3:
+                host.disk.replace("store")
+        bucket.trouble = always(None)
+        await check_bucket_has(BucketRig(bucket), [block for blocks in confirmed.values() for block in blocks])
+
+    simulate(main, seed)
