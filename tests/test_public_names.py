@@ -13,7 +13,7 @@ PUBLIC = {
     "capsa": "AsyncClient Client __version__ create_home join recover run_node",
     "capsa.__main__": "main",
     "capsa.api": """
-        CopyPolicy Router
+        BucketUsage CopyPolicy Router
         Absence Album AsyncClient AsyncStoredFile Balance Change Client Compaction CopiedFile Copies Departure DiskUsage
         Event EmptiedBin LastCopies
         EvictedOwner FailedFile FetchedFile Figures File FileDetails FileThen FindArguments Flow FoundFile Health

@@ -12,6 +12,7 @@ import filecmp
 import json
 import os
 import statistics
+import subprocess
 import tempfile
 import time
 from collections import defaultdict
@@ -25,12 +26,12 @@ from benchmarks.buckets.servers import BUCKET, KEY_ID, SECRET, SERVERS, Server, 
 from benchmarks.processes import FailedError, Home, node, telling_failures
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.batches import BATCH_MAX, batched
-from capsa.core.bucket.access import Credentials
 from capsa.core.bucket.budget import Budget
 from capsa.core.bucket.objects import SEGMENT_SIZE
 from capsa.core.claims import PART_BLOCKS_MAX
 from capsa.core.ids import BlockId, block_id
 from capsa.runtime import in_parallel
+from capsa.stores.bucket.base import Credentials
 from capsa.stores.bucket.s3 import S3Bucket
 from capsa.stores.bucket.store import BucketStore
 from capsa.stores.disk import SystemDisk
@@ -95,7 +96,7 @@ async def compare(server: Server, rounds: int) -> dict[str, object]:
         for way in (by_obstore, by_store)[:: -1 if number % 2 else 1]:
             # New bytes each time: Garage would not write the same ones twice.
             blocks = [(block_id(data), data) for data in map(os.urandom, [MIB] * 1024)]
-            await way(server, f"{way.__name__}-{number}", blocks, timings)
+            await way(server, os.urandom(8).hex(), blocks, timings)
     figures: dict[str, object] = {}
     for name, pairs in sorted(timings.items()):
         wall, cpu = map(statistics.median, zip(*pairs, strict=True))
@@ -147,10 +148,15 @@ def main() -> None:
     parser.add_argument("server", choices=SERVERS)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--gib", type=int, nargs="*", default=[1, 10], help="sizes of the file; needs 4 times the room")
+    parser.add_argument("--line", help="a rate for the loopback device, as tc(8) takes it: 1gbit")
     options = parser.parse_args()
     program = obtain(options.server)
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     with loopback_alone(), tempfile.TemporaryDirectory() as room, serving(program, Path(room, "server")) as server:
+        if options.line:
+            limit = ("tbf", "rate", options.line, "burst", "1mb", "latency", "50ms")
+            subprocess.run(["tc", "qdisc", "add", "dev", "lo", "root", *limit], check=True)
+        asyncio.run(compare(server, 1))  # a new server is slow at first
         print(json.dumps(asyncio.run(compare(server, options.rounds))), flush=True)
         for size in options.gib:
             with tempfile.TemporaryDirectory() as folder:

@@ -70,7 +70,7 @@ def check_back(network, room, name, *more):
     assert folders
     for folder in folders:
         network.ask(name, "get", "-r", folder.name, "-o", str(back := room / "back"), *more)
-        assert all(filecmp.cmp(file, back / file.name, shallow=False) for file in folder.iterdir())
+        assert all(filecmp.cmp(file, back / folder.name / file.name, shallow=False) for file in folder.iterdir())
         shutil.rmtree(back)
 
 

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from capsa.api.files.open_file import AsyncStoredFile
     from capsa.api.files.put import NewFile, PutArguments
     from capsa.api.health.figures import Figures, Flow, NodeFigures
-    from capsa.api.health.status import JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
+    from capsa.api.health.status import BucketUsage, JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
     from capsa.api.health.verdict import Health
     from capsa.api.home.create import create_home, join
     from capsa.api.home.router import Router
@@ -113,6 +113,7 @@ __all__ = [
     "BackupSummary",
     "Backups",
     "Balance",
+    "BucketUsage",
     "Change",
     "Client",
     "Compaction",

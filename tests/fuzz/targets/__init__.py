@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import dav, notes, packs, pages, router, s3, signed, store, text, thumbnails, web, wire
+from tests.fuzz.targets import bucket, dav, notes, packs, pages, router, s3, signed, store, text, thumbnails, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
+    *bucket.TARGETS,
     *wire.TARGETS,
     *web.TARGETS,
     *s3.TARGETS,

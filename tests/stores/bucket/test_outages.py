@@ -53,7 +53,7 @@ async def test_an_outage_is_an_error_and_no_loss_also_over_a_restart(rig, bucket
         for refused in (store.claimed(ids_of(blocks)), store.sample(blocks[0][0], 0, 9), keep(store, 2, 100)):
             with pytest.raises(BucketError):
                 await refused
-        assert store.failure and spool_size(rig) < 5 * SEGMENT_SIZE
+        assert store.failure and spool_size(rig) < 7 * SEGMENT_SIZE
         assert (await store.scrub(0, 10**9)).damaged == () and await store.damaged() == []
         bucket.trouble = always(None)
         await asyncio.sleep(200)

@@ -10,6 +10,7 @@ from capsa.core.store.segments import decode_segment_header
 from capsa.errors import RefusedError
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, running
 from capsa.testing.world.bucket import SimBucket
+from tests.fuzz.targets.notes import vectors_of
 from tests.stores.bucket.steps import (
     check_bucket_has,
     check_has,
@@ -168,3 +169,10 @@ async def test_a_store_with_files_stays_on_its_disk_but_a_successor_brings_them_
         await asyncio.sleep(120)
     assert spool_size(rig) == 0
     await check_bucket_has(rig, blocks)
+
+
+@virtual
+async def test_the_frozen_bucket_opens(rig, bucket):
+    frozen = vectors_of("bucket")
+    bucket.objects = {frozen["name"]: bytes.fromhex(frozen["object"]), frozen["marker"]: b"x"}
+    await check_bucket_has(rig, make_blocks(21))

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.home.addresses import WILDCARDS
-from capsa.api.home.bucket import read_authorities, read_credentials, region_of
+from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
@@ -137,7 +137,8 @@ def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | No
     from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none
 
     endpoint, credentials = settings.store_endpoint or "", partial(read_credentials, settings.store_credentials or "")
-    bucket = S3Bucket(settings.store, endpoint, region_of(settings), credentials, read_authorities(settings))
+    region, authorities = region_of(settings.store_region), read_authorities(settings.tls_authorities)
+    bucket = S3Bucket(settings.store, endpoint, region, credentials, authorities)
     if serving:
         bucket.check()
     return bucket

@@ -24,6 +24,7 @@ from capsa.api.home.addresses import (
     listen_addresses,
     peer_addresses,
 )
+from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.schedule_settings import (
     check_names,
     folder_table,
@@ -33,7 +34,6 @@ from capsa.api.home.schedule_settings import (
     parse_keep_rules,
 )
 from capsa.core.backups import FolderRecord
-from capsa.core.bucket.access import check_endpoint, check_region, check_store
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules

@@ -1,7 +1,7 @@
 """Formats and decisions of a store in a bucket. `capsa.stores.bucket` carries them out.
 
 `objects` is what lies there, `writers` decides which process may write, `budget` what scrubbing and compaction may
-cost. `access` reads addresses and credentials.
+cost.
 
-May use, of the packages beside it: `store`, `text`.
+May use, of the packages beside it: `store`.
 """

@@ -35,6 +35,8 @@ END_SECONDS: Final = 4.0
 """After which the process waits no longer: with the last lines of its log, it has ended within 5."""
 
 _log = logging.getLogger("capsa")
+_M_ARENA_MAX: Final = -8
+"""From mallopt(3)."""
 _SIZE_PLAUSIBLE: Final = 10**6
 """Less was probably a number that lacks its unit."""
 
@@ -88,6 +90,8 @@ def keep_running(
     once more.
     """
     remembered = completed(given, root)
+    if remembered.store:
+        _share_one_heap()
     start_logging(remembered)
     try:
         with EndDeadline(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
@@ -146,6 +150,14 @@ async def run_node(
     with suppress(asyncio.CancelledError):
         return await running
     return False
+
+
+def _share_one_heap() -> None:
+    """Let all threads use the memory that any has freed. With a heap each, a bucket's buffers take 90 MB more."""
+    import ctypes
+
+    with suppress(AttributeError, OSError):  # only glibc has this, and needs it
+        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
 def _start_again(arguments: Sequence[str]) -> None:

@@ -6,12 +6,14 @@ to the prefix. Errors reach other members, so they name neither the bucket nor i
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Final, Protocol
 
 from msgspec import Struct
 
-from capsa.errors import CapsaError, OverstrainedError
+from capsa.errors import CapsaError, OverstrainedError, UsageError
 
 FOLDER: Final = "store/bucket"
 """What a home keeps of a store in a bucket. A capsa that knows no buckets does not look there."""
@@ -29,6 +31,19 @@ class BucketRefusedError(BucketError):
 def fresh(error: CapsaError) -> CapsaError:
     """Return a copy of an error without its traceback, which keeps blocks in memory and grows with each `raise`."""
     return type(error)(error.message, error.hint)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Credentials:
+    """An access key; temporary ones have a `token`. Raises `UsageError` for what no header can carry."""
+
+    key_id: str
+    secret: str
+    token: str = ""
+
+    def __post_init__(self) -> None:
+        if not re.fullmatch(r"[!-~]*", self.key_id + self.secret + self.token):
+            raise UsageError("The bucket's credentials contain spaces or special characters.", "Copy them again.")
 
 
 class ObjectInfo(Struct, frozen=True):

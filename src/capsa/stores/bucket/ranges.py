@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeAlias
 
@@ -19,8 +19,9 @@ from capsa.stores.bucket.requests import Requests
 from capsa.stores.bucket.table import StoredObject
 
 _WINDOW_SIZE: Final = 4 * 1024 * 1024
-_WINDOWS_AHEAD: Final = 3
+_WINDOWS_AHEAD: Final = 6
 _WINDOWS_MAX: Final = 8
+OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
 """After which a window is dropped that no read came near."""
 _HISTORY: Final = 128
@@ -49,7 +50,9 @@ class RangeReader(TaskOwner):
         found = await self._requests.get(str(stored.name), start, stop) if start < stop else None
         return found[0] if found else b""
 
-    async def read_block(self, stored: StoredObject, start: int, stop: int, following: StoredObject | None) -> Buffer:
+    async def read_block(
+        self, stored: StoredObject, start: int, stop: int, following: Sequence[StoredObject]
+    ) -> Buffer:
         """As `read`, from windows if they have it. A block that is asked for again comes from the bucket."""
         position, now = self._position(stored, start), loop_time()
         recent = {at: size for at, size, then in self._history if now - then < _HISTORY_SECONDS}
@@ -80,12 +83,12 @@ class RangeReader(TaskOwner):
         return stored.number * self._segment_size + offset
 
     def _behind(
-        self, stored: StoredObject, start: int, following: StoredObject | None
+        self, stored: StoredObject, start: int, following: Sequence[StoredObject]
     ) -> Iterator[tuple[StoredObject, int]]:
         """Yield the windows that begin behind an offset."""
-        for one, first in ((stored, (start // self._size + 1) * self._size), (following, 0)):
-            if one is not None:
-                yield from ((one, offset) for offset in range(first, one.name.segment_size, self._size))
+        for one in (stored, *following):
+            first = (start // self._size + 1) * self._size if one is stored else 0
+            yield from ((one, offset) for offset in range(first, one.name.segment_size, self._size))
 
     def _open(self, stored: StoredObject, offset: int) -> None:
         """Begin to fetch a window if there is room, or keep it for longer."""

@@ -8,10 +8,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from capsa.core.bucket.access import Credentials
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.installation import how_to_add
-from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, Credentials, ObjectInfo
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta

@@ -27,7 +27,7 @@ from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.handover import hand_over, keeps_files
 from capsa.stores.bucket.lease import RENEW_SECONDS, Lease
 from capsa.stores.bucket.listing import Found, Listing, add_found
-from capsa.stores.bucket.ranges import RangeReader
+from capsa.stores.bucket.ranges import OBJECTS_AHEAD, RangeReader
 from capsa.stores.bucket.requests import AT_ONCE, Requests
 from capsa.stores.bucket.spool import SPOOL, SpoolDisk
 from capsa.stores.bucket.table import TABLE_NAME, ObjectTable, StoredObject
@@ -360,15 +360,15 @@ class BucketStore(SegmentStore):
     async def _fetch(self, block: BlockId, offset: int, size: int | None) -> tuple[Buffer, int]:
         """Return a sample, or without a `size` the whole block, and its length. It may move while it is read."""
         for _ in range(3):
-            place, stored, following = await self._read(self._locate, block)
-            if place is None or stored is None:
+            if (located := await self._read(self._locate, block)) is None:
                 try:
                     return await super().sample(block, offset, _BOUNDLESS if size is None else size)
                 except IntegrityError:
-                    if (await self._read(self._locate, block))[1] is None:
+                    if await self._read(self._locate, block) is None:
                         raise
                     continue
             self._lease.check()
+            place, (stored, *following) = located
             start, stop = place.offset + offset % max(1, place.length), place.offset + place.length
             try:
                 if size is None:
@@ -384,11 +384,12 @@ class BucketStore(SegmentStore):
             self._tell_losses()
         raise BucketError("The bucket has an object at one moment, and not at the next.", WAIT_HINT)
 
-    def _locate(self, block: BlockId) -> tuple[Place | None, StoredObject | None, StoredObject | None]:
-        """Return a block's place, its object unless it is in the spool, and the next object."""
+    def _locate(self, block: BlockId) -> tuple[Place, list[StoredObject]] | None:
+        """Return a block's place, and the objects from its own on; None if it is in the spool, or not here."""
         if (place := self._reading.index.place(block)) is None:
-            return None, None, None
-        return place, self._table.find(place.segment), self._table.find(place.segment + 1)
+            return None
+        objects = self._table.starting_at(place.segment, 1 + OBJECTS_AHEAD)
+        return (place, objects) if objects and objects[0].number == place.segment else None
 
     async def get_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
         found = await super().get_several(blocks, size_max) if self._spool.spooled else {}

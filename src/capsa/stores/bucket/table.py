@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from threading import Lock
 from typing import Any, Final
 
@@ -55,6 +56,7 @@ class ObjectTable:
     def __init__(self) -> None:
         self._connection: apsw.Connection | None = None
         self._lock = Lock()
+        self._parse_name = lru_cache(maxsize=64)(parse_name)
 
     def open(self, disk: Disk) -> None:
         """Open or make it; `HomeError` if a newer capsa did."""
@@ -113,7 +115,10 @@ class ObjectTable:
         return next(iter(self._objects("number = ?", number)), None)
 
     def first_from(self, number: int) -> StoredObject | None:
-        return next(iter(self._objects("number >= ? ORDER BY number LIMIT 1", number)), None)
+        return next(iter(self.starting_at(number, 1)), None)
+
+    def starting_at(self, number: int, count: int) -> list[StoredObject]:
+        return self._objects("number >= ? ORDER BY number LIMIT ?", number, count)
 
     def between(self, after: str, last: str) -> list[StoredObject]:
         """Return the objects whose names come after one, up to and including another."""
@@ -130,7 +135,7 @@ class ObjectTable:
     def _objects(self, condition: str, *values: apsw.SQLiteValue) -> list[StoredObject]:
         found = []
         for number, text, stamp, secret in self._rows(f"SELECT * FROM objects WHERE {condition}", *values):
-            if (name := parse_name(text)) is None:
+            if (name := self._parse_name(text)) is None:
                 raise apsw.CorruptError("the name of an object is damaged")
             found.append(StoredObject(number, name, stamp, secret))
         return found

@@ -25,7 +25,7 @@ from capsa.stores.bucket.table import StoredObject
 from capsa.stores.index import SegmentState
 from capsa.stores.log import segment_name
 
-SPOOL_SEGMENTS: Final = 4
+SPOOL_SEGMENTS: Final = 6
 """Blocks wait while so many segments' worth is in the spool. Claims and releases have as much again."""
 _SPOOL_SECONDS: Final = 10.0
 """They also wait while it takes longer to upload: a home waits 30 seconds for its receipt."""
@@ -53,6 +53,7 @@ class Uploader:
         self._unseen = 0
         """Bytes written since `size` was measured."""
         self._uploading = set[int]()
+        self._sending = asyncio.Semaphore(_AT_ONCE)
         self._wanted = 0
         """The last segment that is not to wait until it is full."""
         self._failures: dict[int, CapsaError] = {}
@@ -128,7 +129,7 @@ class Uploader:
         return ready
 
     def _look(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
-        segments, free = self._segments, _AT_ONCE - len(busy)
+        segments, free = self._segments, _AT_ONCE + 1 - len(busy)  # one more waits, so that the line never does
         segments.guard.check_pins()
         self._disk.sweep()
         states = [state for number in sorted(self._disk.spooled) if (state := segments.index.segment(number))]
@@ -160,13 +161,14 @@ class Uploader:
         if state.number not in self._disk.spooled:
             return
         await self._lease.hold()
-        name, pieces, summary = await context.run(Lane.CARE, self._read, state)
-        if name.segment_size < abs(state.frontier) or not summary:
-            await context.run(Lane.DISK, self._cut, state, name.segment_size if summary else 0)
-            return
-        began = loop_time()
-        etag = await context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
-        del pieces
+        async with self._sending:
+            name, pieces, summary = await context.run(Lane.CARE, self._read, state)
+            if name.segment_size < abs(state.frontier) or not summary:
+                await context.run(Lane.DISK, self._cut, state, name.segment_size if summary else 0)
+                return
+            began = loop_time()
+            etag = await context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
+            del pieces
         if 2 * name.size >= _SPOOL_SIZE_MIN:
             self._rate = name.size / max(loop_time() - began, 0.001)
         self.recent[state.number] = loop_time()

@@ -17,10 +17,10 @@ from capsa.api.home.addresses import (
     listen_addresses,
     peer_addresses,
 )
+from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.folder import Home
 from capsa.api.home.router import apply_option
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
-from capsa.core.bucket.access import check_endpoint, check_region, check_store
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import parse_count, parse_rate_limit, parse_size

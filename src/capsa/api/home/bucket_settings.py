@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import os
 import re
 import unicodedata
-from dataclasses import dataclass
+from ipaddress import ip_address
 from typing import Final
 
 from capsa.core.text.charsets import decode_text
 from capsa.errors import UsageError
+from capsa.stores.bucket.base import Credentials
 
 CREDENTIALS_SIZE_MAX: Final = 64 * 1024
+_AUTHORITIES_SIZE_MAX: Final = 4 * 1024 * 1024
 _PREFIX_SIZE_MAX: Final = 900
 """Bytes: S3 allows 1,024 for a whole name."""
 _STORE: Final = re.compile(r"(?i:s3)://(\w[\w.-]{0,254})(/.*)?", re.ASCII)
 _ENDPOINT: Final = re.compile(
-    r"((?i:https?))://((?:[\w.-]{1,253}|\[[\da-fA-F:.]+\])(?::(\d{1,5}))?(?:/[\w.~-]+)*)/*", re.ASCII
+    r"((?i:https?))://(([\w.-]{1,253}|\[[\da-fA-F:.]+\])(?::(\d{1,5}))?(?:/[\w.~-]+)*)/*", re.ASCII
 )
 _LINE: Final = re.compile(r"""(?:(?:export|set)\s+)?([\w ]{1,40}+)\s*+[=:]\s*["'“”„‘’]?(\S*?)["'“”‘’]?(?:\s+[#;].*)?""")
 _FIELDS: Final = {
@@ -24,19 +27,6 @@ _FIELDS: Final = {
     "sessiontoken": "token",
 }
 _FORM: Final = "Write two lines: aws_access_key_id = ..., and aws_secret_access_key = ..."
-
-
-@dataclass(frozen=True, slots=True, repr=False)
-class Credentials:
-    """An access key; temporary ones have a `token`. Raises `UsageError` for what no header can carry."""
-
-    key_id: str
-    secret: str
-    token: str = ""
-
-    def __post_init__(self) -> None:
-        if not re.fullmatch(r"[!-~]*", self.key_id + self.secret + self.token):
-            raise UsageError("The bucket's credentials contain spaces or special characters.", "Copy them again.")
 
 
 def check_store(text: str) -> str:
@@ -58,12 +48,22 @@ def check_endpoint(text: str) -> str:
     """Return the URL of a service in one spelling; empty stands for Amazon's. Raises `UsageError`."""
     if not text:
         return ""
-    if not (match := _ENDPOINT.fullmatch(text.strip())) or not 0 < int(match[3] or 1) < 2**16:
+    if not (match := _ENDPOINT.fullmatch(text.strip())) or not _is_host(match[3]) or not 0 < int(match[4] or 1) < 2**16:
         raise UsageError(
             "The store's endpoint is not an address like https://s3.example.net.",
             "Begin it with https:// or http://, and leave out keys and the bucket.",
         )
     return f"{match[1].lower()}://{match[2]}"
+
+
+def _is_host(host: str) -> bool:
+    """Whether it is a name, or else a valid IP address: obstore does not check."""
+    if re.fullmatch(r"([\w-]+\.)*[A-Za-z_][\w-]*\.?", host):
+        return True
+    try:
+        return ip_address(host.strip("[]")).version == (6 if host.startswith("[") else 4)
+    except ValueError:
+        return False
 
 
 def check_region(text: str) -> str:
@@ -92,3 +92,35 @@ def parse_credentials(data: bytes, path: str) -> Credentials:
         if not found.get(field):
             raise UsageError(f"{what} has no line '{name} = ...'.", _FORM)
     return Credentials(**found)
+
+
+def region_of(setting: str | None) -> str:
+    """Return the region of the settings, else that of the environment, else an empty one; raises `UsageError`."""
+    return check_region(setting or os.getenv("AWS_REGION") or os.getenv("AWS_DEFAULT_REGION") or "")
+
+
+def read_authorities(path: str | None) -> bytes:
+    """Return the certificates to trust besides the system's; raises `UsageError`."""
+    return _read(path, "The file of tls_authorities", _AUTHORITIES_SIZE_MAX) if path else b""
+
+
+def read_credentials(path: str) -> Credentials:
+    """Return those in a file, or without a path those of the environment; raises `UsageError`."""
+    if path:
+        return parse_credentials(_read(path, "The bucket's credentials file", CREDENTIALS_SIZE_MAX + 1), path)
+    key_id, secret = (os.environ.get(name, "").strip() for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+    if not (key_id and secret):
+        raise UsageError(
+            "The bucket's credentials are missing.",
+            "Name a file with 'capsa up --store-credentials', or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+        )
+    return Credentials(key_id, secret)
+
+
+def _read(path: str, what: str, size_max: int) -> bytes:
+    try:
+        # Without O_NONBLOCK, opening a FIFO would wait for a writer.
+        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+            return file.read(size_max) or b""
+    except OSError as error:  # without the path: a secret may have been typed in its place
+        raise UsageError(f"{what} cannot be read: {error.strerror}.", "Check its path.") from None

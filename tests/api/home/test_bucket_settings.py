@@ -1,0 +1,60 @@
+"""Addresses and keys as people type and save them."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store, parse_credentials
+from capsa.errors import UsageError
+from capsa.stores.bucket.base import Credentials
+
+read = partial(parse_credentials, path="key")
+
+
+@pytest.mark.parametrize("typed", ["s3://pool/café/b", "S3://pool//café/b/ ", "s3://pool/cafe\u0301/b"])
+def test_one_prefix_has_one_spelling(typed):
+    assert check_store(typed) == "s3://pool/café/b"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "aws_access_key_id = ID\r\naws_secret_access_key = s/+#=",
+        "export AWS_ACCESS_KEY_ID='ID' # mine\nexport AWS_SECRET_ACCESS_KEY=\"s/+#=\"\n",
+        "[b2]\ntype = s3\naccess_key_id\u00a0= “ID”\nsecret_access_key = s/+#=\n",
+        "Key name:  capsa\nKey ID:     ID\nSecret key: s/+#=\n",
+        "[default]\naccess_key=ID\nsecret_key=s/+#=\n[work]\naccess_key=X\nsecret_key=Y\nsession_token=Z",
+    ],
+)
+def test_keys_are_read_as_other_tools_write_them(text, encoding):
+    assert read(text.encode(encoding)) == Credentials("ID", "s/+#=")
+
+
+@pytest.mark.parametrize(
+    ("check", "typed", "cause"),
+    [
+        (check_store, "s3://id:SECRET@pool/a", "s3://BUCKET/PREFIX"),
+        (check_store, "s3:https://example.net/pool", "--store-endpoint"),
+        (check_store, "s3://pool/../a", "prefix"),
+        (check_store, "s3://pool/a?key=SECRET", "prefix"),
+        (check_store, "s3://pool/" + "é" * 500, "900"),
+        (check_endpoint, "s3.example.net", "Begin it with https://"),
+        (check_endpoint, "https://id:SECRET@example.net", "leave out keys"),
+        (check_endpoint, "https://example.net:99999", "not an address"),
+        (check_endpoint, "http://192.168.1.300", "not an address"),
+        (check_endpoint, "http://[:::]", "not an address"),
+        (check_region, "eu/SECRET", "region"),
+        (read, b"ID:SECRET", "no line 'aws_access_key_id"),
+        (read, b"access_key = SECRET\nsecret_key =", "no line 'aws_secret_access_key"),
+        (read, "access_key = ä\nsecret_key = SECRET".encode(), "special characters"),
+        (read, b"[a]\naccess_key=SECRET\n[b]\nsecret_key=SECRET", "several profiles"),
+    ],
+)
+def test_a_refusal_names_the_cause_and_no_secret(check, typed, cause):
+    with pytest.raises(UsageError) as caught:
+        check(typed)
+    said = caught.value.message + caught.value.hint
+    assert cause in said and "SECRET" not in said

@@ -1,0 +1,44 @@
+"""What comes from a bucket, and the file with its key."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from blake3 import blake3
+from msgspec.structs import replace
+
+from capsa.api.home.bucket_settings import check_endpoint, check_store, parse_credentials
+from capsa.core.bucket.objects import decode_summary, parse_name
+from capsa.core.bucket.writers import parse_writer
+from tests.fuzz.target import Target
+from tests.fuzz.targets.notes import vectors_of
+
+_VECTORS: Final = vectors_of("bucket")
+_NAME: Final = parse_name(_VECTORS["name"])
+
+
+def _summary(data: bytes) -> None:
+    name = replace(_NAME, digest=blake3(data).hexdigest(16))  # the service chooses the name, too
+    assert all(record.stop <= name.segment_size for record in decode_summary(name, data))
+
+
+def _name(data: bytes) -> None:
+    text = data.decode(errors="replace")
+    assert str(parse_name(text) or parse_writer(text) or text) == text
+
+
+def _address(data: bytes) -> None:
+    check = check_store if data.startswith(b"s") else check_endpoint
+    assert check(checked := check(data.decode(errors="surrogateescape"))) == checked
+
+
+def _credentials(data: bytes) -> None:
+    assert parse_credentials(data, "key").secret.isascii()
+
+
+TARGETS: Final = [
+    Target("summary of an object", _summary, lambda: [bytes.fromhex(_VECTORS["object"])[_NAME.segment_size :]], 1_000),
+    Target("name in a bucket", _name, lambda: [_VECTORS["name"].encode(), _VECTORS["marker"].encode()], 1_000),
+    Target("address of a bucket", _address, lambda: [b"s3://pool/a/b", b"https://example.net:9000/s3"], 1_000),
+    Target("key of a bucket", _credentials, lambda: [b"[default]\naccess_key = a\nsecret_key = 'b' # c\n"], 1_000),
+]

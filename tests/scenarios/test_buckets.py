@@ -1,0 +1,123 @@
+"""A network in which one node's store is a bucket."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from capsa.core.control.status import Holders, HoldersReply, Status, StatusReply
+from capsa.node.app import Node
+from capsa.testing.world.bucket import SimBucket, Trouble
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_departures import Members
+from tests.stores.bucket.steps import DAY, HOUR, always, segments
+from tests.variants import few
+
+pytestmark = pytest.mark.gate
+
+
+class Friends:
+    """Ann, Ben and the node `cloud`; each file has a copy at both others."""
+
+    def __init__(self, world):
+        self.world, self.bucket, self.files = world, SimBucket(latency_s=0.05), {}
+        members = Members(world, ["cloud", "ann", "ben"], copies=2, repair_after=12 * HOUR)
+        self.circle, self.promises = members.circle, members.promises
+        members.excused.add("cloud")  # its copies are on no disk
+        self.circle.add(replace(self.circle.members["cloud"], make_node=partial(Node, bucket=self.bucket)))
+
+    async def put(self, key, size=60_000):
+        """Store a file of Ann's; remember it if all confirmed it."""
+        data = self.world.chance.randbytes(size)
+        stored = (await self.circle.put("ann", {key: data}))[key]
+        if stored.durable == 3:
+            self.files[stored.cap] = data
+        return stored.durable
+
+    async def status(self, name):
+        return await self.circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
+
+    async def check_bucket_alone(self):
+        for name in self.circle.members:
+            await self.circle.cut_power(name)
+        self.circle.host("cloud").disk.replace("store")
+        self.circle.start("cloud")
+        assert self.files and {cap: await self.circle.get("cloud", cap) for cap in self.files} == self.files
+
+
+def scenario(main, seed=0):
+    async def gathered(world):
+        friends = Friends(world)
+        await friends.circle.gather()
+        assert await friends.put("first") == 3
+        await main(friends)
+        await friends.check_bucket_alone()
+
+    simulate(gathered, seed)
+
+
+@pytest.mark.parametrize("seed", few(range(20), 2))
+def test_the_power_fails_in_a_put_and_the_clock_jumps(seed):
+    async def main(friends):
+        host, chance = friends.circle.host("cloud"), friends.world.chance
+        host.fail_power_after(chance.randrange(1, 1500))
+        while host.running:
+            host.clock.offset = chance.choice([0, -40 * DAY, 40 * DAY])
+            await friends.put(str(chance.random()))
+
+    scenario(main, seed)
+
+
+@pytest.mark.parametrize(
+    ("trouble", "seconds"), [(Trouble.HANGS, 900), pytest.param(Trouble.BUSY, DAY, marks=pytest.mark.full)]
+)
+def test_without_its_bucket_a_node_is_offline_and_has_lost_nothing(trouble, seconds):
+    async def main(friends):
+        friends.bucket.trouble = always(trouble)
+        assert await friends.put("meanwhile", 3000) == 2
+        await asyncio.sleep(800)
+        assert [line.name for line in (await friends.status("ann")).away] == ["cloud"]
+        assert "The bucket" in (await friends.status("cloud")).failure
+        await asyncio.sleep(seconds - 800)
+        before, friends.bucket.trouble = segments(friends.bucket), always(None)
+        await friends.circle.completed("ann", within=600)
+        ann, cloud = await friends.status("ann"), await friends.status("cloud")
+        assert not (ann.away or ann.distrusted or cloud.missed or cloud.damaged or cloud.failure)
+        assert sum(len(data) for name, data in segments(friends.bucket).items() if name not in before) < 30_000
+
+    scenario(main)
+
+
+def test_deleted_objects_come_back_from_other_holders():
+    async def main(friends):
+        for name in segments(friends.bucket):
+            del friends.bucket.objects[name]
+        await friends.circle.host("cloud").restart()
+        await asyncio.sleep(300)
+
+    scenario(main)
+
+
+def test_at_its_quota_a_node_stays_and_later_gets_the_rest():
+    async def main(friends):
+        friends.bucket.quota = 0
+        assert await friends.put("more") == 2
+        await asyncio.sleep(600)
+        assert "quota" in (await friends.status("cloud")).failure and not (await friends.status("ann")).away
+        friends.bucket.quota = 10**9
+        await friends.circle.completed("ann", within=1200)
+
+    scenario(main)
+
+
+def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
+    async def main(friends):
+        await friends.put("large", 300_000)
+        ask = Holders(tuple(friends.promises.blocks))
+        reply = await friends.circle.run("ann", lambda client: client.link.ask(ask, HoldersReply))
+        assert len(ask.ids) > 400 and [len(line.indexes) > 400 for line in reply.nodes] == [True] * 3
+
+    scenario(main)
