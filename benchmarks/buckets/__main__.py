@@ -36,7 +36,7 @@ from capsa.stores.bucket.s3 import S3Bucket
 from capsa.stores.bucket.store import BucketStore
 from capsa.stores.disk import SystemDisk
 from capsa.stores.wrappers.verify import VerifyingStore
-from capsa.testing.store_cast import HOME, Block, claim_id, claim_part, ids_of, running
+from capsa.testing.store_cast import ALICE, HOME, Block, claim_id, claim_part, ids_of, running
 from tests.loopback import loopback_alone
 
 MIB, GIB = 2**20, 2**30
@@ -78,7 +78,12 @@ async def by_store(server: Server, prefix: str, blocks: list[Block], timings: Ti
     with tempfile.TemporaryDirectory() as home, closing(ThreadWorkers()) as workers:
         world = {"workers": workers, "clock": SystemClock(), "entropy": SystemEntropy(), "budget": Budget()}
         made = BucketStore(
-            SystemDisk(Path(home)), bucket, node=HOME, predecessors=lambda: asyncio.sleep(0, ()), **world
+            SystemDisk(Path(home)),
+            bucket,
+            owner=ALICE.public,
+            node=HOME,
+            predecessors=lambda: asyncio.sleep(0, ()),
+            **world,
         )
         async with running(VerifyingStore(made)) as store:
             with timings.step("store put"):

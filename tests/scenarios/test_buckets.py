@@ -8,6 +8,8 @@ from functools import partial
 
 import pytest
 
+from capsa.core.claims import make_release
+from capsa.core.control.commands import BinEmptied, Done, EmptyBin, EndClaims
 from capsa.core.control.status import Holders, HoldersReply, Status, StatusReply
 from capsa.node.app import Node
 from capsa.testing.world.bucket import SimBucket, Trouble
@@ -80,7 +82,8 @@ def test_without_its_bucket_a_node_is_offline_and_has_lost_nothing(trouble, seco
         assert await friends.put("meanwhile", 3000) == 2
         await asyncio.sleep(800)
         assert [line.name for line in (await friends.status("ann")).away] == ["cloud"]
-        assert "The bucket" in (await friends.status("cloud")).failure
+        cloud = await friends.status("cloud")
+        assert "The bucket" in cloud.failure and "went offline" in cloud.bucket.remedy
         await asyncio.sleep(seconds - 800)
         before, friends.bucket.trouble = segments(friends.bucket), always(None)
         await friends.circle.completed("ann", within=600)
@@ -101,6 +104,7 @@ def test_deleted_objects_come_back_from_other_holders():
     scenario(main)
 
 
+@pytest.mark.full
 def test_at_its_quota_a_node_stays_and_later_gets_the_rest():
     async def main(friends):
         friends.bucket.quota = 0
@@ -119,5 +123,28 @@ def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
         ask = Holders(tuple(friends.promises.blocks))
         reply = await friends.circle.run("ann", lambda client: client.link.ask(ask, HoldersReply))
         assert len(ask.ids) > 400 and [len(line.indexes) > 400 for line in reply.nodes] == [True] * 3
+
+    scenario(main)
+
+
+def test_a_rebuilt_node_does_not_fetch_what_it_deleted_from_the_bins_of_others():
+    async def main(friends):
+        circle, host = friends.circle, friends.circle.host("cloud")
+        await circle.put("ann", {"gone": friends.world.chance.randbytes(100_000)})
+
+        async def release(client):
+            claim = (await (await client.files.catalog.contents()).look_up("gone")).current.claim
+            note = make_release(circle.members["ann"].keys.signing, circle.network, [claim])
+            await client.link.ask(EndClaims(note.signed), Done)
+
+        await circle.run("ann", release)
+        await asyncio.sleep(90)
+        assert (await circle.run("cloud", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks > 100
+        await asyncio.sleep(90)
+        await host.stop()
+        host.disk.replace("store")
+        host.start()
+        await asyncio.sleep(300)
+        assert (await friends.status("cloud")).bucket.usage.uploaded_bytes < 30_000
 
     scenario(main)

@@ -14,7 +14,7 @@ from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
-from capsa.testing.store_cast import TestClock
+from capsa.testing.store_cast import ALICE, TestClock
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.sources import SeededEntropy
 from tests.stores.memory_store import MemoryStore
@@ -83,7 +83,13 @@ class BucketRig:
 
         world = {"workers": self.workers, "clock": self.clock, "entropy": self.entropy}
         return BucketStore(
-            self.disk, self.bucket, node=self.node, predecessors=predecessors, **world, **self.options | options
+            self.disk,
+            self.bucket,
+            owner=ALICE.public,
+            node=self.node,
+            predecessors=predecessors,
+            **world,
+            **self.options | options,
         )
 
 

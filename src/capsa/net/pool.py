@@ -120,7 +120,8 @@ class Pool(Server):
         self._secrets = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
         self._memory = BulkMemory()
         self._shut_out_until = float("-inf")
-        self._suspension = ""
+        self.suspension = ""
+        """Why no session opens; empty unless it is suspended."""
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
 
@@ -133,17 +134,17 @@ class Pool(Server):
 
     def suspend(self, reason: str) -> None:
         """End all sessions, and open none until `resume`; dials fail with this sentence."""
-        self._suspension = reason
+        self.suspension = reason
         for session in list(self._opened_at):
             session.abort()
 
     def resume(self) -> None:
         """Open sessions again."""
-        self._suspension = ""
+        self.suspension = ""
 
     def _check_suspension(self) -> None:
-        if self._suspension:
-            raise UnreachableError(self._suspension)
+        if self.suspension:
+            raise UnreachableError(self.suspension)
 
     async def listen(self, address: str) -> Listener:
         """Accept peers at `address`, until the listener is closed; raises as `Transport.listen`."""
@@ -287,7 +288,7 @@ class Pool(Server):
 
     def _accept(self) -> Channel:
         session = self._session(Role.RESPONDER)
-        if self._tasks is None or self._suspension:
+        if self._tasks is None or self.suspension:
             session.abort()
             return session.channel
         self._accept_limiter.enter(session)

@@ -208,13 +208,9 @@ class PeerHandlers(Component):
     async def _have(self, session: Session, message: Have, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         held = await self._held(blocks)
-        asked, at_once = (
-            [block for block in dict.fromkeys(blocks) if block in held],
-            self._storage.segments.reads_at_once,
-        )
-        proofs = dict(
-            zip(asked, await in_parallel(partial(self._prove, nonce=message.nonce), asked, at_once), strict=True)
-        )
+        asked = [block for block in dict.fromkeys(blocks) if block in held]
+        made = await in_parallel(partial(self._prove, nonce=message.nonce), asked, self._storage.segments.reads_at_once)
+        proofs = dict(zip(asked, made, strict=True))
         return Held(tuple(proofs.get(block, b"") for block in blocks)), ()
 
     async def _have_whole(self, session: Session, message: HaveWhole, payload: memoryview) -> Answer:

@@ -89,6 +89,7 @@ class Storage:
             in_bucket = BucketStore(
                 disk,
                 bucket,
+                owner=config.owner,
                 node=config.node,
                 predecessors=predecessors,
                 workers=workers,
@@ -168,4 +169,6 @@ class Storage:
     async def room(self) -> tuple[int, bool]:
         """Return the bytes free for other owners, and whether this node takes no new blocks."""
         full = await self.is_full() or self.segments.failure is not None
+        if full and self.bucket is not None:
+            return 0, True
         return max(0, min(self.capacity - self.guests.used, self.store.free)), full

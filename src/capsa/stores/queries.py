@@ -308,6 +308,11 @@ class Queries:
         )
         return [SegmentLoad(number, size, live, bool(sealed)) for number, size, live, sealed in rows]
 
+    def segments_size(self) -> int:
+        """Bytes of all segments."""
+        ((size,),) = self._db.execute("SELECT coalesce(sum(abs(frontier)), 0) FROM segments")
+        return int(size)
+
     def live(self, segment: int, records: Sequence[tuple[RecordKind, bytes, int]]) -> list[bool]:
         """For each (kind, id, offset of the payload): is it that record of the segment that the index points to?"""
         with self._snapshot():

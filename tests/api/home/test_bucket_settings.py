@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 import pytest
 
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store, parse_credentials
 from capsa.errors import UsageError
 from capsa.stores.bucket.base import Credentials
-
-read = partial(parse_credentials, path="key")
 
 
 @pytest.mark.parametrize("typed", ["s3://pool/café/b", "S3://pool//café/b/ ", "s3://pool/cafe\u0301/b"])
@@ -30,7 +26,7 @@ def test_one_prefix_has_one_spelling(typed):
     ],
 )
 def test_keys_are_read_as_other_tools_write_them(text, encoding):
-    assert read(text.encode(encoding)) == Credentials("ID", "s/+#=")
+    assert parse_credentials(text.encode(encoding)) == Credentials("ID", "s/+#=")
 
 
 @pytest.mark.parametrize(
@@ -47,10 +43,10 @@ def test_keys_are_read_as_other_tools_write_them(text, encoding):
         (check_endpoint, "http://192.168.1.300", "not an address"),
         (check_endpoint, "http://[:::]", "not an address"),
         (check_region, "eu/SECRET", "region"),
-        (read, b"ID:SECRET", "no line 'aws_access_key_id"),
-        (read, b"access_key = SECRET\nsecret_key =", "no line 'aws_secret_access_key"),
-        (read, "access_key = ä\nsecret_key = SECRET".encode(), "special characters"),
-        (read, b"[a]\naccess_key=SECRET\n[b]\nsecret_key=SECRET", "several profiles"),
+        (parse_credentials, b"ID:SECRET", "no line 'aws_access_key_id"),
+        (parse_credentials, b"access_key = SECRET\nsecret_key =", "no line 'aws_secret_access_key"),
+        (parse_credentials, "access_key = ä\nsecret_key = SECRET".encode(), "special characters"),
+        (parse_credentials, b"[a]\naccess_key=SECRET\n[b]\nsecret_key=SECRET", "several profiles"),
     ],
 )
 def test_a_refusal_names_the_cause_and_no_secret(check, typed, cause):

@@ -44,7 +44,7 @@ def stored(home, service, tmp_path):
 
 def test_status_counts_and_a_lost_store_comes_back(home, stored):
     used = run_well(home, "status").last["bucket"]
-    assert used["uploaded_bytes"] > 200_000 and used["budget_bytes"] == 50 * 10**9
+    assert used["uploaded_bytes"] > used["bytes"] > 200_000 and used["budget_bytes"] == 50 * 10**9
     assert "than the disk" not in str(run(home, "doctor").last)
     assert run_well(home, "doctor", "--rebuild").last["blocks"]
     shutil.rmtree(home / "store")

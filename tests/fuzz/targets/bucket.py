@@ -33,7 +33,7 @@ def _address(data: bytes) -> None:
 
 
 def _credentials(data: bytes) -> None:
-    assert parse_credentials(data, "key").secret.isascii()
+    assert parse_credentials(data).secret.isascii()
 
 
 TARGETS: Final = [

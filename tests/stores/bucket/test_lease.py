@@ -15,6 +15,8 @@ from tests.stores.bucket.steps import (
     compact_all,
     keep,
     segments,
+    size_of,
+    thin_out,
     virtual,
 )
 from tests.stores.rigs import BucketRig
@@ -110,3 +112,39 @@ async def test_a_bucket_of_a_newer_capsa_is_left_alone(rig, bucket):
     with pytest.raises(HomeError, match="newer capsa"):
         await rig.make().open()
     assert len(bucket.objects) == 1
+
+
+@virtual
+async def test_a_copy_that_started_on_a_full_bucket_stops_once_there_is_room(rig, bucket):
+    async with running(rig.make()) as store:
+        await keep(store, 1)
+        bucket.quota, copy = 0, BucketRig(bucket).make()
+        await copy.open()
+        bucket.quota = 10**9
+        with pytest.raises(RefusedError, match="A copy of this home"):
+            await asyncio.wait_for(copy.run(), 400)
+        await copy.close()
+        await keep(store, 2)
+
+
+@virtual
+async def test_a_successor_frees_a_full_bucket(rig, bucket):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1, 50)
+    bucket.quota = size_of(bucket)
+    async with running(BucketRig(bucket, node=2, predecessors=[1]).make()) as store:
+        await thin_out(store, 1, blocks, every=0)
+        await compact_all(store)
+        assert size_of(bucket) < bucket.quota / 4
+
+
+@virtual
+async def test_an_old_copy_of_a_home_finds_the_object_that_has_the_number_of_its_spool(rig, bucket):
+    async with running(rig.make()) as store:
+        await store.put(claim_id(1), make_blocks(10))
+    async with running(BucketRig(bucket).make()) as store:
+        blocks = await keep(store, 2)
+    bucket.upload_rate = 100
+    async with running(rig.make()) as store:
+        await asyncio.sleep(120)
+        await check_has(store, blocks)

@@ -11,7 +11,7 @@ import pytest
 from capsa.errors import DiskError, NoSpaceError
 from capsa.stores.bucket.base import BucketError
 from capsa.stores.wrappers.verify import VerifyingStore
-from capsa.testing.store_cast import claim_id, claim_part, ids_of, running
+from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, running
 from capsa.testing.world.bucket import SimBucket, Trouble
 from capsa.testing.world.world import simulate
 from tests.stores.bucket.steps import (
@@ -180,3 +180,35 @@ def test_what_was_confirmed_outlives_power_failures_full_disks_wipes_and_a_bad_s
         await check_bucket_has(BucketRig(bucket), [block for blocks in confirmed.values() for block in blocks])
 
     simulate(main, seed)
+
+
+@virtual
+async def test_a_bucket_that_lists_but_cannot_be_read_is_down_all_the_time(rig, bucket):
+    async with running(rig.make()) as store:
+        bucket.trouble = always(Trouble.REFUSED, "get")
+        for _ in range(10):
+            await asyncio.sleep(21)
+            assert store.outage
+
+
+@pytest.mark.gate
+@virtual
+async def test_an_upload_ends_though_the_line_has_become_very_slow(rig, bucket):
+    async with running(rig.make(segment_size=4 * 2**20)) as store:
+        await keep(store, 1, 3, 2**20)
+        bucket.upload_rate = 15_000
+        await store.put(claim_id(2), make_blocks(3 * 2**20))
+        await asyncio.sleep(1200)
+        assert not store.spool_size and not store.failure
+
+
+@virtual
+async def test_a_reader_does_not_wait_long_for_a_bucket_that_hangs(rig, bucket):
+    async with running(rig.make(segment_size=4 * 2**20)) as store:
+        [(block, _)] = await keep(store, 1, 1, 2**20)
+        bucket.trouble = always(Trouble.HANGS)
+        with pytest.raises(BucketError):
+            await asyncio.wait_for(store.get(block), 60)
+    async with asyncio.timeout(10), running(rig.make(serving=False)) as store:
+        with pytest.raises(BucketError):
+            await store.get(block)

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 
 import pytest
 
 from capsa.core.store.segments import decode_segment_header
 from capsa.errors import RefusedError
-from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, running
+from capsa.testing.store_cast import ALICE, BOB, claim_id, claim_part, ids_of, make_blocks, running
 from capsa.testing.world.bucket import SimBucket
 from tests.fuzz.targets.notes import vectors_of
 from tests.stores.bucket.steps import (
     check_bucket_has,
     check_has,
     keep,
+    object_with,
     segments,
     size_of,
     spool_size,
@@ -106,8 +108,9 @@ async def test_a_large_put_takes_one_request_an_object_and_all_are_counted(rig, 
     async with running(rig.make()) as store:
         await asyncio.sleep(1)
         before = bucket.requests.total()
-        await keep(store, 1, 50)
-        assert bucket.requests.total() - before == len(segments(bucket)) == 11
+        bucket.page_size = 1000
+        await keep(store, 1, 100)
+        assert (bucket.requests.total() - before, len(segments(bucket))) == (22, 21)
     async with running(rig.make()) as store:
         used = store.usage
         assert [used.puts, used.gets, used.lists, used.deletes] == [
@@ -128,6 +131,7 @@ async def test_receipts_that_wait_together_share_objects(rig, bucket):
 async def test_only_a_reader_of_nearly_all_is_read_ahead_for(rig, bucket, every, requests_max, waste_max):
     async with running(rig.make()) as store:
         blocks = (await keep(store, 1, 160, 990))[::every]
+        bucket.downloaded = 0
         bucket.requests.clear()
         await check_has(store, blocks)
         assert bucket.requests["get"] <= requests_max and bucket.downloaded <= waste_max * 990 * len(blocks)
@@ -176,3 +180,36 @@ async def test_the_frozen_bucket_opens(rig, bucket):
     frozen = vectors_of("bucket")
     bucket.objects = {frozen["name"]: bytes.fromhex(frozen["object"]), frozen["marker"]: b"x"}
     await check_bucket_has(rig, make_blocks(21))
+
+
+@pytest.mark.parametrize("count", [10, 100])
+@virtual
+async def test_an_object_that_vanished_since_its_upload_gets_no_receipt(rig, bucket, count):
+    async with running(rig.make()) as store:
+        await store.put(claim_id(1), blocks := make_blocks(*[3000] * count))
+        await asyncio.sleep(5)
+        del bucket.objects[object_with(bucket, blocks[0])]
+        await store.claim(claim_part(claim_id(1), blocks))
+        assert await store.claimed(ids_of(blocks)) == ids_of(blocks[5:])
+
+
+@virtual
+async def test_an_emptied_file_in_the_spool_holds_nothing_up(rig):
+    async with running(rig.make()) as store:
+        await store.put(claim_id(1), make_blocks(100))
+        rig.disk.open("store/bucket/segments/0000000001.segment").truncate(0)
+        await keep(store, 2)
+        async with asyncio.timeout(600):
+            assert (await store.scrub(0, 10**9)).blocks == 10
+
+
+@pytest.mark.parametrize("key", [ALICE, BOB], ids=["own", "another's"])
+@virtual
+async def test_what_recover_fetched_of_the_owners_other_computers_moves_along(bucket, key):
+    rig, blocks = BucketRig(bucket, node=2), make_blocks(100)
+    async with running(SegmentRig(rig.disk, rig.workers).make()) as store:
+        await store.put(claim_id(1), blocks)
+        await store.claim(claim_part(claim_id(1), blocks, key=key))
+    with pytest.raises(RefusedError) if key is BOB else nullcontext():
+        async with running(rig.make()) as store:
+            await check_has(store, blocks)

@@ -8,6 +8,7 @@ import pytest
 
 from capsa.core.bucket.budget import Budget
 from capsa.errors import IntegrityError, NotFoundError
+from capsa.stores.bucket.base import BucketError
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, running
 from capsa.testing.world.bucket import Trouble
@@ -107,7 +108,7 @@ async def test_an_archived_object_is_given_up_after_days_and_never_deleted(rig, 
         bucket.trouble = lambda *request: Trouble.REFUSED if request == ("get", archived) else None
         assert (await store.scrub(0, 10**9)).position == 0
         await asyncio.sleep(DAY)
-        assert not await store.damaged()
+        assert store.read_failure and not await store.damaged()
         await asyncio.sleep(DAY + HOUR)
         await compact_all(store)
         assert await store.damaged() == sorted(ids_of(blocks[:5])) and archived in bucket.objects
@@ -141,6 +142,7 @@ async def test_a_wrong_answer_does_not_cost_the_last_copy(rig):
         blocks = await keep(store, 1)
         await store.quarantine(ids_of(blocks))
         await compact_all(store)
+        await check_has(store, blocks)
     await check_bucket_has(rig, blocks)
 
 
@@ -179,3 +181,27 @@ async def test_upkeep_keeps_to_its_budget_over_restarts_and_jumps_of_the_clock(r
     async with running(rig.make()) as store:
         assert (await store.scrub(step.position, 10**9)).blocks
         await check_has(store, kept)
+
+
+@virtual
+async def test_after_a_failed_read_only_its_range_is_tried_again(rig, bucket):
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+        bucket.trouble = always(Trouble.BUSY)
+        with pytest.raises(BucketError):
+            await store.sample(blocks[0][0], 0, 100)
+        bucket.trouble = always(None)
+        for _ in range(2):
+            await store.compare()
+        assert store.usage.upkeep_bytes == 100 and not store.read_failure
+
+
+@virtual
+async def test_without_budget_changed_objects_wait_at_no_cost_and_deleted_ones_are_found(rig, bucket):
+    async with running(rig.make(budget=Budget(0, 0))) as store:
+        blocks = await keep(store, 1, 100)
+        del bucket.objects[object_with(bucket, blocks[0])]
+        bucket.objects |= {name: data + b"x" for name, data in segments(bucket).items()}
+        bucket.requests.clear()
+        await store.compare()
+        assert len(await store.damaged()) == 5 and bucket.requests["get"] < 6

@@ -84,6 +84,8 @@ class BucketUsage(Struct, frozen=True):
     budget_requests: int
     budget_bytes: int
     spool_bytes: int
+    bytes: int
+    """About what the bucket holds, with deleted blocks whose space is not freed yet."""
 
 
 class Status(Struct, frozen=True):
@@ -248,4 +250,5 @@ def _usage_of(line: BucketLine) -> BucketUsage:
         budget_requests=line.budget.requests,
         budget_bytes=line.budget.size,
         spool_bytes=line.spool_size,
+        bytes=line.size,
     )

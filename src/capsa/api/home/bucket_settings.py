@@ -73,9 +73,9 @@ def check_region(text: str) -> str:
     return text.strip()
 
 
-def parse_credentials(data: bytes, path: str) -> Credentials:
+def parse_credentials(data: bytes) -> Credentials:
     """Read a file in the form of AWS, a shell, rclone or Garage; of several profiles, `default`. `UsageError`."""
-    what = f"The bucket's credentials file {path}"
+    what = "The bucket's credentials file"
     if len(data) > CREDENTIALS_SIZE_MAX:
         raise UsageError(f"{what} is too long.", _FORM)
     profiles, profile = dict[str, dict[str, str]](), "default"
@@ -107,7 +107,7 @@ def read_authorities(path: str | None) -> bytes:
 def read_credentials(path: str) -> Credentials:
     """Return those in a file, or without a path those of the environment; raises `UsageError`."""
     if path:
-        return parse_credentials(_read(path, "The bucket's credentials file", CREDENTIALS_SIZE_MAX + 1), path)
+        return parse_credentials(_read(path, "The bucket's credentials file", CREDENTIALS_SIZE_MAX + 1))
     key_id, secret = (os.environ.get(name, "").strip() for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
     if not (key_id and secret):
         raise UsageError(

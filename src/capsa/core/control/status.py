@@ -129,10 +129,11 @@ class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
 
 
 class BucketLine(msgspec.Struct, frozen=True, array_like=True):
-    """What a store in a bucket used this month, and the bytes in its spool; `remedy` is for the node's `failure`."""
+    """What a store in a bucket used this month, its bytes and those in its spool; `remedy` is for the `failure`."""
 
     usage: Usage
     budget: Budget
+    size: Count
     spool_size: Count
     remedy: Text
 

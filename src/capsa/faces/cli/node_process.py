@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import socket
+import stat
 import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
@@ -176,13 +177,16 @@ def _end_at_once(arguments: Sequence[str], starts_again: bool) -> None:
 
 
 def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
-    """Warn of sizes that were probably mistyped. They are accepted: a larger disk may come later."""
+    """Warn of settings that are probably mistakes. They are accepted: a larger disk may come later."""
     total = shutil.disk_usage(root).total
     if options.capacity is not None and options.capacity > total and not options.store:
         screen.note(
             f"A capacity of {show_size(options.capacity)} is more than the whole disk, which has {show_size(total)}: "
             "this node stores only what fits."
         )
+    with suppress(OSError):  # the node says what is wrong with it
+        if options.store_credentials and Path(options.store_credentials).stat().st_mode & stat.S_IROTH:
+            screen.note("All users of this computer can read the bucket's credentials file: run 'chmod 600' on it.")
     limit = options.owner_limit
     if isinstance(limit, int) and 0 < limit < _SIZE_PLAUSIBLE:
         screen.note(

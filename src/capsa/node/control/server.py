@@ -37,6 +37,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
 from capsa.node.peers.stack import PeerStack
+from capsa.node.store.outages import OFFLINE_HINT
 
 _FOR_PUTS: Final = {c.Keep, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
@@ -169,7 +170,11 @@ class CommandHandlers(Component):
 
     async def _fetch(self, session: Session, message: c.Fetch, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):
-            return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
+            try:
+                return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
+            except (DiskError, UnreachableError) as error:
+                error.hint = OFFLINE_HINT if self._peers.pool.suspension else error.hint
+                raise
 
     async def _fetch_elsewhere(self, session: Session, message: FetchElsewhere, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import astuple, replace
@@ -23,6 +24,7 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, other_lines, page_of, peer_lines
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.tables import REFILLING
+from capsa.node.store.outages import OFFLINE_HINT
 from capsa.stores.base import StoreStats
 
 _FAILURE_SIZE_MAX: Final = 1024
@@ -68,7 +70,8 @@ class StatusHandlers(Component):
         lines = other_lines(peers.members, self._config.node)
         states = [line.state for line in lines]
         keepers = self._keepers(blocks)
-        bucket, remedy = storage.bucket, failure.hint[:_FAILURE_SIZE_MAX] if failure else ""
+        if storage.bucket is not None:
+            failure = failure or storage.bucket.read_failure
         return q.StatusReply(
             admitted=peers.members.roster.is_member(self._config.owner),
             blocks=stats.blocks,
@@ -104,8 +107,18 @@ class StatusHandlers(Component):
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
             bin_days=self._timing.bin_days,
             shortest_bin=peers.features.shortest_bin(keepers),
-            bucket=None if bucket is None else q.BucketLine(bucket.usage, bucket.budget, bucket.spool_size, remedy),
+            bucket=await self._describe_bucket(failure),
         ), ()
+
+    async def _describe_bucket(self, failure: CapsaError | None) -> q.BucketLine | None:
+        if (bucket := self._storage.bucket) is None:
+            return None
+        size, remedy = 0, failure.hint if failure else ""
+        with suppress(DiskError):  # then the failure says so
+            size = await bucket.size()
+        if self._peers.pool.suspension:
+            remedy = f"{remedy} {OFFLINE_HINT}"
+        return q.BucketLine(bucket.usage, bucket.budget, size, bucket.spool_size, remedy[:_FAILURE_SIZE_MAX])
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""

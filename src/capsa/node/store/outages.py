@@ -14,6 +14,7 @@ from capsa.errors import CapsaError
 from capsa.net.pool import Pool
 
 OFFLINE_AFTER_SECONDS: Final = 300.0
+OFFLINE_HINT: Final = "This node went offline, so other computers seem off. To fetch from them: 'capsa stop'."
 _LOOK_SECONDS: Final = 10.0
 
 _log = logging.getLogger(__name__)
@@ -25,8 +26,8 @@ async def follow_outages(outage: Callable[[], CapsaError | None], pool: Pool) ->
     while True:
         await asyncio.sleep(_LOOK_SECONDS)
         if outage() is None:
-            if down_s:
-                _log.info("The bucket answers again.")
+            if pool.suspension:
+                _log.warning("The bucket answers again: this node is back online.")
             down_s = 0.0
             pool.resume()
         elif (down_s := down_s + _LOOK_SECONDS) == OFFLINE_AFTER_SECONDS:

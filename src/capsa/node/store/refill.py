@@ -227,6 +227,10 @@ class Refiller(Component):
     async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
         """As `_take_part`, in this store. Raises `NoSpaceError`; for a store that did so before nothing is fetched."""
         wanted = [(block, claim) for block, claim in await self._wanted(part) if claim not in ended]
+        if self._storage.bucket is not None:  # it would pay for what only the bins of others keep
+            claims = [item.claim for item in part.items if not item.retain_until]
+            released = await self._storage.segments.released(part.owner, claims)
+            wanted = [(block, claim) for block, claim in wanted if claim not in released]
         if lost:
             await store.claim(part)
         if not wanted and not self._members.is_own(part) and not await self._has_unclaimed(part.ids):

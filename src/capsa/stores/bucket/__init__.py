@@ -1,6 +1,6 @@
 """The segment store in a bucket (`store`). `base` is the interface to an object store, and `s3` the real one.
 
 A write lands in the `spool`, and the `uploader` makes an object of each segment; the `table` remembers it. A read asks
-for `ranges`. The `listing` finds what came or went, and `upkeep` scrubs and compacts. All pass through `requests`; the
-`lease` keeps a second writer away. No lane ever waits for the network.
+for `ranges`. The `listing` finds what came or went; `inspection` and `compaction` are the `upkeep`. All pass through
+`requests`, and the `lease` keeps a second writer away. No lane ever waits for the network.
 """

@@ -28,6 +28,11 @@ class BucketRefusedError(BucketError):
     """The same, and it is no use to ask again at once."""
 
 
+def silence() -> BucketError:
+    """Return the error for a time limit that has passed."""
+    return BucketError("The bucket does not answer in time.", WAIT_HINT)
+
+
 def fresh(error: CapsaError) -> CapsaError:
     """Return a copy of an error without its traceback, which keeps blocks in memory and grows with each `raise`."""
     return type(error)(error.message, error.hint)

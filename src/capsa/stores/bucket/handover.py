@@ -8,27 +8,37 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import BlockId, ClaimId
+from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId, OwnerId
+from capsa.core.signatures import decode_signed
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
 from capsa.errors import FormatError, IntegrityError
 from capsa.stores.commit import Committer, KeepSigned, PutBlocks, Request
 from capsa.stores.disk import Disk, DiskFile, file_status
 from capsa.stores.index import value_of
 from capsa.stores.log import segment_name, segment_numbers
+from capsa.stores.reader import SegmentReader
 from capsa.stores.recovery.startup import open_index, remove_index
 from capsa.stores.scan import scan
 
 _INDEX: Final = "store/index.db"
 _SEGMENTS: Final = "store/segments"
+_RECOVERED_SIZE_MAX: Final = 1024**3
 _BATCH_SIZE: Final = 8 * 1024 * 1024
 
 
-def keeps_files(disk: Disk) -> bool:
-    """Whether the disk store has claims that are not released."""
+def keeps_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
+    """Whether the disk store keeps more than `recover` leaves there: the claims and pages of the owner's computers."""
     if file_status(disk, _INDEX) is None:
         return False
-    with closing(open_index(disk, _INDEX)) as index:
-        return index.stats(None).claims > 0
+    open_index(disk, _INDEX).close()
+    with closing(SegmentReader(disk, _SEGMENTS, disk.database(_INDEX, durable=False))) as reader:
+        if reader.index.stats(owner).claims or reader.index.stats(None).size_bytes > _RECOVERED_SIZE_MAX:
+            return True
+        for signed in map(reader.part, reader.index.parts(owner)):
+            part = ClaimPart.parse(signed, NetworkId(decode_signed(signed).network))
+            if part.home == node and not part.is_of_pages and reader.index.claimed(part.ids):
+                return True
+    return False
 
 
 def hand_over(disk: Disk, committer: Committer) -> None:

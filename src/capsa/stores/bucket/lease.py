@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable, Set
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Set
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from capsa.core.bucket.objects import OBJECTS, parse_name
@@ -13,12 +13,14 @@ from capsa.core.bucket.writers import WRITERS, Writer, must_yield, parse_writer,
 from capsa.core.ids import ID_SIZE, format_id
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Lane, loop_time
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, fresh
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, fresh, silence
 from capsa.stores.bucket.context import BucketContext
 
 RENEW_SECONDS: Final = 20.0
 """A second process stops within twice this time."""
+_BRIEF_SECONDS: Final = 8.0
 _LIST_SECONDS: Final = 3600.0
+_REFUSED_SECONDS: Final = 300.0
 _WRITERS_MAX: Final = 100_000
 _MARKER: Final = b"A capsa node keeps its store below this prefix. Do not change or delete anything there.\n"
 
@@ -37,11 +39,16 @@ class Lease:
         self._own: Writer | None = None
         self._former = set[Writer]()
         """Markers that were there at the start, until they are deleted."""
-        self._listed_at = -math.inf
+        self._watched: Writer | None = None
+        """The marker that is read between listings, each of which costs as much as twelve reads."""
+        self._list_at = -math.inf
+        self._waiting: list[asyncio.Timeout] = []
         self._turn = asyncio.Lock()
         self._stopped: CapsaError | None = None
         self.since = math.inf
-        """When the marker was written, by the loop's time; infinite while it is not there."""
+        """Since when no other process has shown, by the loop's time; infinite while this one has no say."""
+        self.found_empty = False
+        """Whether the prefix had neither markers nor objects."""
         self.outage: CapsaError | None = None
         """Why the bucket could not be read when it was asked last."""
         self.refusal: CapsaError | None = None
@@ -57,10 +64,33 @@ class Lease:
         if self.outage is not None:
             raise fresh(self.outage)
 
+    @asynccontextmanager
+    async def while_up(self) -> AsyncIterator[None]:
+        """Raise the `outage`, also one that begins within the context."""
+        self.check()
+        try:
+            async with asyncio.timeout(None) as waiting:
+                self._waiting.append(waiting)
+                try:
+                    yield
+                finally:
+                    self._waiting.remove(waiting)
+        except TimeoutError:
+            raise fresh(self.outage or silence()) from None
+
+    async def renew_briefly(self, *, marking: bool) -> None:
+        """As `renew`, but only note an outage. After a few seconds, silence counts as one until the next renewal."""
+        try:
+            async with asyncio.timeout(_BRIEF_SECONDS):
+                with suppress(BucketError):
+                    await self.renew(marking=marking)
+        except TimeoutError:
+            self.outage = silence()
+
     async def hold(self) -> None:
         """Raise unless this process may write."""
         self.check()
-        if self.since == math.inf:
+        if self._watched is None or self.refusal is not None:
             await self.renew()
         if self.refusal is not None:
             raise fresh(self.refusal)
@@ -77,6 +107,9 @@ class Lease:
                 await (self._renew() if marking or self._own else self._list())
             except BucketError as error:
                 self.outage = fresh(error)
+                for waiting in self._waiting:
+                    if not waiting.expired():
+                        waiting.reschedule(loop_time())
                 raise
             except CapsaError as error:
                 if isinstance(error, RefusedError):
@@ -84,9 +117,13 @@ class Lease:
                 raise
             self.outage = None
 
+    def hurry(self) -> None:
+        """Let the next renewal try again to write a marker that was refused."""
+        self._list_at = -math.inf
+
     async def _renew(self) -> None:
-        is_routine = self.is_settled and loop_time() < self._listed_at + _LIST_SECONDS  # a listing costs twelve GETs
-        if is_routine and await self._requests.look_up(str(self._own)):
+        # Always a GET first: a key or a cap on downloads may allow listings alone.
+        if self._watched and await self._requests.look_up(str(self._watched)) and loop_time() < self._list_at:
             return
         writers = await self._list()
         if self._own is None:
@@ -95,28 +132,37 @@ class Lease:
                 raise _taken(last.node)
             self._own = Writer(last.epoch + 1 if last else 1, self._context.node, self._process)
             self._former = set(writers)
-        await self._yield(self._own, writers)
-        if self._own not in writers:
-            self.since = math.inf
-            if not await self._mark(writers):
+        own = self._own
+        await self._yield(own, writers)
+        if own not in writers:
+            try:
+                await self._requests.put(str(own), [_MARKER])
+            except (BucketError, NoSpaceError) as error:
+                self._watch(ruling(writers), fresh(error))
                 return
-            await self._yield(self._own, writers := await self._list())
-        self.since, self.refusal, self._listed_at = min(self.since, loop_time()), None, loop_time()
+            self._watched, self.since = None, math.inf
+            await self._yield(own, writers := await self._list())
+        self._watch(own, None)
         with suppress(BucketError):  # a key that may not delete can still store
-            for other in sorted(writers - {self._own}):
+            for other in sorted(writers - {own}):
                 await self._requests.delete(str(other))
                 self._former.discard(other)
 
-    async def _mark(self, writers: Set[Writer]) -> bool:
-        try:
-            await self._requests.put(str(self._own), [_MARKER])
-        except (BucketError, NoSpaceError) as error:
-            last = ruling(writers)
-            if not (isinstance(error, NoSpaceError) and last and last.node == self._context.node):
-                self.refusal = fresh(error)
-                return False
-            self._own = last  # without a marker, nothing could ever be deleted from a full bucket
-        return True
+    def _watch(self, marker: Writer | None, refusal: CapsaError | None) -> None:
+        """Note the outcome of a listing: the own marker is there, or another one and a `refusal`.
+
+        A full bucket takes no marker, and no other process's claims either. So objects may be deleted from it.
+        """
+        now = loop_time()
+        if isinstance(refusal, BucketError):
+            self.since = math.inf
+        elif marker != self._watched or self.since == math.inf:
+            self.since = now
+        self._watched, self.refusal = marker, refusal
+        if refusal is None:
+            self._list_at = now + _LIST_SECONDS if self.is_settled else now
+        else:
+            self._list_at = now + _REFUSED_SECONDS if isinstance(refusal, NoSpaceError | BucketRefusedError) else now
 
     async def _yield(self, own: Writer, writers: Set[Writer]) -> None:
         for other in sorted(writers - self._former - {own}):
@@ -152,6 +198,7 @@ class Lease:
                 "The bucket has none of this node's objects.",
                 "Check --store and the service. If they are gone for good, stop the node and delete the home's store/.",
             )
+        self.found_empty = True
         await self._check_unused()
 
 

@@ -1,6 +1,6 @@
 """Compare the bucket with the table: take in the objects that it lacks, and find those that are gone or changed.
 
-With an empty table, that rebuilds the store. A listing only raises a suspicion; `upkeep` asks for the object itself.
+With an empty table, that rebuilds the store. A listing only raises a suspicion; `inspection` asks for the object.
 """
 
 from __future__ import annotations
@@ -51,7 +51,9 @@ class Listing:
         self._settled = settled
         self._reading_whole = asyncio.Lock()
         self.objects = 0
-        self.suspects = set[int]()
+        self.suspects: dict[int, ObjectInfo | None] = {}
+        self.postponed = False
+        """Whether an object was left out that may be an upload under way."""
         self.unreadable = 0
         self.error = BucketError("")
         """That of the last unreadable object."""
@@ -71,13 +73,14 @@ class Listing:
         self.objects += len(listed)
         for stored in await context.run(Lane.CARE, context.table.between, after, last):
             if not stored.is_unchanged(info := listed.pop(str(stored.name), None)):
-                self.suspects.add(stored.number)
+                self.suspects[stored.number] = info
             elif info is not None and info.stamp != stored.stamp:
                 stamps[stored.number] = info.stamp
         if stamps:
             await context.run(Lane.DISK, context.table.set_stamps, stamps)
-        names = (name for name in map(parse_name, listed) if name and name.number not in uploading)
-        new = [name for name in names if await context.is_ours(name.node)]
+        names = [name for name in map(parse_name, listed) if name and await context.is_ours(name.node)]
+        new = [name for name in names if name.number not in uploading]
+        self.postponed |= len(new) < len(names)
         for some in batched(new, 4 * AT_ONCE, size_max=_SUMMARIES_SIZE, size=lambda name: name.summary_size):
             if found := [one for one in await in_parallel(self._fetch, some, AT_ONCE) if one]:
                 await context.run(Lane.DISK, self._take_in, found)

@@ -8,13 +8,14 @@ from typing import Final, TypeVar
 
 from capsa.core.bucket.budget import Usage, month_of
 from capsa.runtime import Clock, Entropy
-from capsa.stores.bucket.base import WAIT_HINT, Bucket, BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, silence
 
 R = TypeVar("R")
 
 AT_ONCE: Final = 32
 """Small reads that one caller has under way: a thousand proofs are due within ten seconds."""
-_ANSWER_SECONDS: Final = 5.0
+_ANSWER_SECONDS: Final = 6.0
+_PAGE_SECONDS: Final = 2.0
 _DOWNLOAD_RATE: Final = 200_000
 """Bytes a second that a first attempt must reach. Each further one has twice the time."""
 _PAUSES: Final = (0.25, 1.0, 4.0)
@@ -62,15 +63,15 @@ class Requests:
         found = await self.get(name, 0, 1)
         return found[1] if found else None
 
-    async def page(self, folder: str, last: Sequence[ObjectInfo] = ()) -> list[ObjectInfo]:
-        """Return the page of a folder that follows the `last` one, by default the first; empty at the end."""
-        after = last[-1].name if last else ""
+    async def page(self, folder: str, last: Sequence[ObjectInfo] = (), *, after: str = "") -> list[ObjectInfo]:
+        """Return the page of a folder that follows the `last` one, or else the name `after`; empty at the end."""
+        after = last[-1].name if last else after
 
         async def attempt() -> list[ObjectInfo]:
             self.usage.lists += 1
             return await self._bucket.page(folder, after)
 
-        page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, _ANSWER_SECONDS)
+        page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, _PAGE_SECONDS)
         if page and page[-1].name <= after:
             raise BucketRefusedError("The bucket does not list its objects in order.", "Use an ordinary bucket.")
         return page
@@ -83,16 +84,15 @@ class Requests:
         await self._repeat(attempt, 0.0)
 
     async def _repeat(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
-        seconds += _ANSWER_SECONDS
         for pause in _PAUSES:
             try:
-                return await _within(attempt, seconds)
+                return await _within(attempt, _ANSWER_SECONDS + seconds)
             except BucketRefusedError:
                 raise
             except BucketError:
                 await asyncio.sleep(pause * (0.5 + self._entropy.take(1)[0] / 512))
             seconds *= 2
-        return await _within(attempt, seconds)
+        return await _within(attempt, _ANSWER_SECONDS + seconds)
 
 
 async def _within(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
@@ -100,4 +100,4 @@ async def _within(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
         async with asyncio.timeout(seconds):
             return await attempt()
     except TimeoutError:
-        raise BucketError("The bucket does not answer in time.", WAIT_HINT) from None
+        raise silence() from None

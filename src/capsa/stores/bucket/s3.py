@@ -167,7 +167,9 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
         cause = next((cause for sign, cause in _CAUSES.items() if sign in text), "the connection failed")
         return BucketError(f"The bucket cannot be reached: {cause}.", WAIT_HINT)
     if writing and status != "429" and (status == "507" or _FULL.search(f"{code} {message}")):
-        return NoSpaceError("The bucket has reached its quota.", "Raise the quota, or offer less with --capacity.")
+        return NoSpaceError(
+            "The bucket has reached its quota.", "Raise the quota, or run 'capsa bin empty' on its node."
+        )
     if status >= "500" or status in ("408", "409", "429") or code == "RequestTimeout":
         return BucketError(f"The bucket's service is busy or down ({said}).", WAIT_HINT)
     if code == "NoSuchBucket":

@@ -18,13 +18,15 @@ from typing import Final
 from capsa.core.bucket.budget import Budget, Usage
 from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import BlockId, Buffer, NodeId
+from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, RefusedError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group, in_parallel, loop_time
 from capsa.stores.base import Scrubbed, first_of
-from capsa.stores.bucket.base import FOLDER, WAIT_HINT, Bucket, BucketError
+from capsa.stores.bucket.base import FOLDER, WAIT_HINT, Bucket, BucketError, ObjectInfo
+from capsa.stores.bucket.compaction import ObjectCompaction
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.handover import hand_over, keeps_files
+from capsa.stores.bucket.inspection import Inspection
 from capsa.stores.bucket.lease import RENEW_SECONDS, Lease
 from capsa.stores.bucket.listing import Found, Listing, add_found
 from capsa.stores.bucket.ranges import OBJECTS_AHEAD, RangeReader
@@ -43,11 +45,10 @@ from capsa.stores.segments import SegmentStore
 from capsa.stores.tables.schema import DAMAGES
 
 _LIST_SECONDS: Final = 6 * 3600.0
+_SOON_SECONDS: Final = 3 * RENEW_SECONDS
 _AGAIN_SECONDS: Final = 1800.0
 """Between looks at objects that are in doubt."""
 _SAVE_SECONDS: Final = 300.0
-_FIRST_LOOK_SECONDS: Final = 3.0
-"""How long a store that has its index waits for the bucket when it opens."""
 _BOUNDLESS: Final = 2**50
 _REBUILD_ROUNDS: Final = 4
 _UNREADABLE_SHARE: Final = 10
@@ -68,6 +69,7 @@ class BucketStore(SegmentStore):
         disk: Disk,
         bucket: Bucket,
         *,
+        owner: OwnerId,
         node: NodeId,
         predecessors: Callable[[], Awaitable[Collection[NodeId]]],
         workers: Workers,
@@ -103,15 +105,17 @@ class BucketStore(SegmentStore):
         self._location = bucket.location.encode()
         self._find_predecessors = predecessors
         self._predecessors: set[str] | None = None
+        self._keeps_files = partial(keeps_files, disk, owner, node)
         self._serving = serving
         self._read_only = read_only
         self._rebuilding = rebuilding
         self._lease = Lease(context, entropy.take(8).hex(), self._check_unused, settle_s)
         self._ranges = RangeReader(requests, segment_size)
         self._list_at = -math.inf
-        self._is_new = False
+        self._list_pause = _SOON_SECONDS
         self._uploader: Uploader
-        self._upkeep: Upkeep
+        self._inspection: Inspection
+        self._object_compaction: ObjectCompaction
         self.budget = budget
 
     # --- how it is
@@ -124,6 +128,11 @@ class BucketStore(SegmentStore):
     def outage(self) -> CapsaError | None:
         """Return why the bucket cannot even be read."""
         return self._lease.outage
+
+    @property
+    def read_failure(self) -> CapsaError | None:
+        """Return why some of its objects cannot be read."""
+        return self._inspection.failure
 
     @property
     def usage(self) -> Usage:
@@ -146,28 +155,32 @@ class BucketStore(SegmentStore):
         context, lease = self._context, self._lease
         if self._rebuilding or await context.run(Lane.DISK, file_status, self._spool, TABLE_NAME) is None:
             await lease.renew(marking=self._serving)  # first, so that a mistyped address leaves nothing behind
-            if self._is_new and lease.refusal:
+            if lease.found_empty and lease.refusal:
                 raise lease.refusal
-            if self._is_new and self._rebuilding:
+            if lease.found_empty and self._rebuilding:
                 raise RefusedError(
                     "The bucket has nothing to rebuild the index from.", "Check the store in capsa.toml."
                 )
             await context.run(Lane.DISK, remove_index, self._spool, TABLE_NAME)
         location = await context.run(Lane.DISK, self._open_table)
         await context.load_usage()
-        suspects = set[int]()
+        suspects = dict[int, ObjectInfo | None]()
         if location != self._location:
             suspects = await self._fill_table()
         else:
-            with suppress(BucketError, TimeoutError):
-                async with asyncio.timeout(_FIRST_LOOK_SECONDS):
-                    await lease.renew(marking=self._serving)
+            await lease.renew_briefly(marking=self._serving)
         await super().open()
         segments = await context.run(Lane.DISK, self._take_over)
         self._uploader = Uploader(context, segments, lease)
-        self._upkeep = Upkeep(context, segments, lease, self._uploader, self.budget)
-        self._upkeep.suspects = suspects
+        upkeep = Upkeep(context, segments, self._uploader, self.budget)
+        self._inspection = Inspection(context, segments, lease, upkeep)
+        self._object_compaction = ObjectCompaction(context, segments, lease, self._uploader, upkeep, self._inspection)
+        self._inspection.suspects = suspects
         await self._uploader.look()
+
+    async def size(self) -> int:
+        """Return about how many bytes the bucket holds, with those that compaction has not freed yet."""
+        return max(0, await self._read(self._reading.index.segments_size) - self.spool_size)
 
     async def count(self) -> Rebuilt:
         """Return what it holds."""
@@ -194,7 +207,7 @@ class BucketStore(SegmentStore):
         self.pins.pin_database(TABLE_NAME)
         return location
 
-    async def _fill_table(self) -> set[int]:
+    async def _fill_table(self) -> dict[int, ObjectInfo | None]:
         """Compare the table with the whole bucket; return the objects that are in doubt."""
         context = self._context
         await self._lease.renew(marking=self._serving)
@@ -227,8 +240,7 @@ class BucketStore(SegmentStore):
         return node in self._predecessors
 
     async def _check_unused(self) -> None:
-        self._is_new = True
-        if await self._context.run(Lane.DISK, keeps_files, self._spool) and not await self._find_predecessors():
+        if await self._context.run(Lane.DISK, self._keeps_files) and not await self._find_predecessors():
             raise RefusedError(
                 "This node already stores files on its disk, so it cannot change to a bucket.",
                 "Make a new home for the bucket: 'capsa --home DIR join', or 'recover'.",
@@ -254,18 +266,20 @@ class BucketStore(SegmentStore):
                 group.create_task(self._watch())
 
     async def _keep_lease(self) -> None:
-        lease, save_at, was_down = self._lease, loop_time() + _SAVE_SECONDS, self.outage is not None
+        lease, save_at, was_down = self._lease, loop_time() + _SAVE_SECONDS, self.failure is not None
         while True:
             await asyncio.sleep(RENEW_SECONDS)
             since = lease.since
             with suppress(DiskError):
                 await lease.renew(marking=self._serving)
             if since < lease.since < math.inf:  # another process was there, and may have written
-                self._list_at = min(self._list_at, loop_time() + 3 * RENEW_SECONDS)
+                self._list_at = min(self._list_at, loop_time() + _SOON_SECONDS)
             if lease.outage is not None:
-                self._upkeep.forget_failures()
-            if was_down != (was_down := lease.outage is not None):
-                self._uploader.wake(retry=not was_down)
+                self._inspection.forget_failures()
+            is_down = bool(lease.outage or lease.refusal)
+            if is_down != was_down:
+                self._uploader.wake(retry=not is_down)
+            was_down = is_down
             if loop_time() >= save_at:
                 save_at = loop_time() + _SAVE_SECONDS
                 with suppress(CapsaError):
@@ -278,12 +292,12 @@ class BucketStore(SegmentStore):
             if self.outage is None and (is_list_due or loop_time() >= check_at):
                 check_at = loop_time() + _AGAIN_SECONDS
                 try:
-                    await (self.compare() if is_list_due else self._upkeep.check_suspects())
+                    await (self.compare() if is_list_due else self._inspection.check_suspects())
                 except (DiskError, NoSpaceError) as error:
                     _log.warning("checking the bucket postponed: %s", error.message)
                     self._list_at = max(self._list_at, loop_time() + _SAVE_SECONDS)
-            if self._upkeep.has_forgotten:  # the service may have erred
-                self._upkeep.has_forgotten = False
+            if self._inspection.has_forgotten:  # the service may have erred
+                self._inspection.has_forgotten = False
                 self._list_at = min(self._list_at, loop_time() + _AGAIN_SECONDS)
             self._tell_losses()
             await asyncio.sleep(RENEW_SECONDS)
@@ -291,17 +305,19 @@ class BucketStore(SegmentStore):
     async def compare(self) -> None:
         """List the bucket now: take in objects that the store lacks, and take out what is gone or changed."""
         context = self._context
-        async with self._upkeep.compacting:
+        async with self._object_compaction.turn:
             await self._lease.renew(marking=self._serving)
             settled = await context.run(Lane.CARE, self._table.highest)
             listing = Listing(context, self._lease, self._take_in, settled)
             await listing.compare()
         self._listed(listing)
-        self._upkeep.suspects |= listing.suspects
-        await self._upkeep.check_suspects()
+        self._inspection.suspects |= listing.suspects
+        await self._inspection.check_suspects()
 
     def _listed(self, listing: Listing) -> None:
-        self._list_at = loop_time() + (_AGAIN_SECONDS if listing.unreadable else _LIST_SECONDS)
+        is_whole = not (listing.unreadable or listing.postponed)
+        self._list_at = loop_time() + (_LIST_SECONDS if is_whole else self._list_pause)
+        self._list_pause = _SOON_SECONDS if is_whole else min(4 * self._list_pause, _LIST_SECONDS)
         if listing.unreadable:
             _log.warning("%d objects in the bucket cannot be read: %s", listing.unreadable, listing.error.message)
 
@@ -330,7 +346,7 @@ class BucketStore(SegmentStore):
             if not (segments := await self._read(self._relied_on, part) - vouched):
                 return
             await self._uploader.flush(segments)
-            await self._upkeep.vouch(segments)
+            await self._inspection.vouch(segments)
             vouched |= segments
 
     def _relied_on(self, part: ClaimPart) -> set[int]:
@@ -367,20 +383,22 @@ class BucketStore(SegmentStore):
                     if await self._read(self._locate, block) is None:
                         raise
                     continue
-            self._lease.check()
             place, (stored, *following) = located
             start, stop = place.offset + offset % max(1, place.length), place.offset + place.length
             try:
-                if size is None:
-                    data = await self._ranges.read_block(stored, start, stop, following)
-                else:
-                    data = await self._ranges.read(stored, start, stop := min(stop, start + size))
+                async with self._lease.while_up():
+                    if size is None:
+                        data = await self._ranges.read_block(stored, start, stop, following)
+                    else:
+                        stop = min(stop, start + size)
+                        data = await self._ranges.read(stored, start, stop)
             except BucketError:
-                self._upkeep.note_failure(stored.number)
+                if self.outage is None:
+                    self._inspection.note_failure(stored.number, start, stop)
                 raise
             if len(data) == stop - start:
                 return data, place.length
-            await self._upkeep.check(stored)
+            await self._inspection.check(stored)
             self._tell_losses()
         raise BucketError("The bucket has an object at one moment, and not at the next.", WAIT_HINT)
 
@@ -401,8 +419,8 @@ class BucketStore(SegmentStore):
                 found.update((ids[one], data[one.offset - start : one.offset - start + one.length]) for one in ids)
 
         with suppress(DiskError):
-            self._lease.check()
-            await in_parallel(fetch, await self._read(lambda: [*self._stretches(blocks, size_max)]), AT_ONCE)
+            async with self._lease.while_up():
+                await in_parallel(fetch, await self._read(lambda: [*self._stretches(blocks, size_max)]), AT_ONCE)
         return first_of(((block, found[block]) for block in blocks if block in found), size_max)
 
     def _stretches(
@@ -420,13 +438,16 @@ class BucketStore(SegmentStore):
     # --- upkeep
 
     async def compact(self) -> int:
-        return await self._upkeep.compact()
+        return await self._object_compaction.step()
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
-        return await self._upkeep.scrub(position, size)
+        if not position:
+            with suppress(BucketError, NoSpaceError):
+                await self._uploader.flush(self._spool.spooled)
+        return await self._inspection.scrub(position, size)
 
     async def quarantine(self, blocks: Sequence[BlockId]) -> None:
-        self._upkeep.suspects.update(await self._read(self._reading.index.extents, blocks))
+        self._inspection.suspects.update(dict.fromkeys(await self._read(self._reading.index.extents, blocks)))
         await super().quarantine(blocks)
 
     def _unlisted(self) -> dict[int, int]:

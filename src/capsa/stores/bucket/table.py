@@ -18,6 +18,7 @@ from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import HomeError
 from capsa.stores.bucket.base import FOLDER, ObjectInfo
 from capsa.stores.disk import Disk
+from capsa.stores.queries import Place
 from capsa.stores.recovery.startup import closed
 
 TABLE_NAME: Final = f"{FOLDER}/objects.db"
@@ -44,6 +45,9 @@ class StoredObject:
     name: ObjectName
     stamp: str
     secret: bytes = field(repr=False)
+
+    def place(self, record: Record) -> Place:
+        return Place(self.number, record.start, record.header.length)
 
     def is_unchanged(self, info: ObjectInfo | None) -> bool:
         """Whether the bucket describes it as expected."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager, closing, suppress
 from typing import Final
@@ -33,11 +34,13 @@ _SPOOL_SIZE_MIN: Final = 1024 * 1024
 _AT_ONCE: Final = 3
 _FIRST_RATE: Final = 2_000_000
 """Bytes a second that are assumed until an upload has shown them."""
+_RATE_MIN: Final = 50_000
 _IDLE_SECONDS: Final = 60.0
 """Without a write for so long, a segment is uploaded though it is not full and no receipt waits for it."""
 _PAUSE_SECONDS: Final = 5.0
 _PAUSE_SECONDS_MAX: Final = 300.0
-_RECENT_MAX: Final = 1024
+_SPOOL: Final = 0
+"""In place of a segment's number, for a failure of the spool as a whole."""
 
 
 class Uploader:
@@ -62,8 +65,6 @@ class Uploader:
         self._retry = asyncio.Event()
         self.size = 0
         """Bytes in the spool."""
-        self.recent: dict[int, float] = {}
-        """When the last segments were uploaded, by the loop's time."""
 
     @property
     def failure(self) -> CapsaError | None:
@@ -114,9 +115,9 @@ class Uploader:
                     for state in await self.look():
                         self._uploading.add(state.number)
                         group.create_task(self._insist(state))
-                    self._failures.pop(0, None)
+                    self._failures.pop(_SPOOL, None)
                 except CapsaError as error:
-                    self._failures[0] = fresh(error)
+                    self._failures[_SPOOL] = fresh(error)
                 _pulse(self._progress)
                 if not await wait_at_most(_IDLE_SECONDS, self._written):
                     self._wanted = max(self._disk.spooled, default=0)
@@ -131,8 +132,12 @@ class Uploader:
     def _look(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
         segments, free = self._segments, _AT_ONCE + 1 - len(busy)  # one more waits, so that the line never does
         segments.guard.check_pins()
-        self._disk.sweep()
         states = [state for number in sorted(self._disk.spooled) if (state := segments.index.segment(number))]
+        for number in self._disk.spooled - {state.number for state in states}:  # emptied, or never committed
+            with suppress(FileNotFoundError):
+                self._disk.remove(segment_name(SPOOL, number))
+        self._disk.sweep()
+        states = [state for state in states if state.number in self._disk.spooled]
         ready = [state for state in states if state.number not in busy][:free]
         # Sealed only when its turn has come, so that receipts that wait meanwhile share one object.
         if ready and ready[-1].number == segments.log.current:
@@ -166,17 +171,22 @@ class Uploader:
             if name.segment_size < abs(state.frontier) or not summary:
                 await context.run(Lane.DISK, self._cut, state, name.segment_size if summary else 0)
                 return
-            began = loop_time()
-            etag = await context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
+            etag = await self._send(name, pieces)
             del pieces
-        if 2 * name.size >= _SPOOL_SIZE_MIN:
-            self._rate = name.size / max(loop_time() - began, 0.001)
-        self.recent[state.number] = loop_time()
-        if len(self.recent) > _RECENT_MAX:
-            del self.recent[next(iter(self.recent))]
         stamp = etag and ObjectInfo(str(name), name.size, etag).stamp
         await context.run(Lane.DISK, self._record, StoredObject(state.number, name, stamp, state.secret), summary)
         await self._segments.let_go(context, state.number)
+
+    async def _send(self, name: ObjectName, pieces: list[bytes]) -> str:
+        """Write an object, and learn how fast the line is; from a failure, how fast at most."""
+        began, most = loop_time(), self._rate
+        try:
+            etag = await self._context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
+            most = math.inf
+            return etag
+        finally:
+            if 2 * name.size >= _SPOOL_SIZE_MIN:
+                self._rate = max(_RATE_MIN, min(most, name.size / max(loop_time() - began, 0.001)))
 
     def _read(self, state: SegmentState) -> tuple[ObjectName, list[bytes], list[Record]]:
         """Return the object for a segment's records up to the first damaged one, and its summary."""
@@ -193,7 +203,7 @@ class Uploader:
         return *encode_object(state.number, self._context.node, records), [one.summarised() for one in records]
 
     def _cut(self, state: SegmentState, size: int) -> None:
-        """Give up what lies behind damage in the spool. No receipt was given for it."""
+        """Give up what lies behind damage in the spool. If it was confirmed, an older object still has it."""
         self._segments.guard.check_pins()
         self._segments.index.cut(state.number, size)
         self._segments.guard.taken_out.append(state.number)

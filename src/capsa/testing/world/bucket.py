@@ -39,13 +39,13 @@ class SimBucket:
         self.requests = Counter[str]()
         self.downloaded = 0
         self._latency_s = latency_s
-        self._upload_rate = upload_rate
+        self.upload_rate = upload_rate
         self._line = asyncio.Lock()
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
         async with self._request("put", name), self._line:
             data = b"".join(pieces)
-            await asyncio.sleep(len(data) / self._upload_rate)
+            await asyncio.sleep(len(data) / self.upload_rate)
             if sum(map(len, self.objects.values())) + len(data) > self.quota:
                 raise NoSpaceError("The bucket has reached its quota.")
             assert self.objects.setdefault(name, data) == data, "an object is written once"

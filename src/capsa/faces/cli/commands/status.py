@@ -116,7 +116,7 @@ def _bucket(used: BucketUsage) -> list[tuple[str, str]]:
         f"{show_size(used.upkeep_bytes)} of {show_size(used.budget_bytes)} and {used.upkeep_requests:,} of "
         f"{used.budget_requests:,} requests used this month to check the bucket and free space"
     )
-    return [("bucket", f"this month {sizes}; {requests}{waiting}"), ("budget", budget)]
+    return [("bucket", f"holds {show_size(used.bytes)}; this month {sizes}; {requests}{waiting}"), ("budget", budget)]
 
 
 def _reachable(status: Status) -> str:

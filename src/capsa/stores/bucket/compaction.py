@@ -1,0 +1,133 @@
+"""Compaction in a bucket: carry what counts in some objects to the spool, and delete them once that is uploaded."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.ids import BlockId
+from capsa.core.store.compaction import WORTH_SHARE, choose_objects
+from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind
+from capsa.errors import NoSpaceError
+from capsa.runtime import Lane, loop_time
+from capsa.stores.bucket.base import BucketError
+from capsa.stores.bucket.context import BucketContext, OpenSegments
+from capsa.stores.bucket.inspection import Inspection
+from capsa.stores.bucket.lease import Lease
+from capsa.stores.bucket.table import StoredObject
+from capsa.stores.bucket.upkeep import Upkeep
+from capsa.stores.bucket.uploader import Uploader
+from capsa.stores.queries import SegmentLoad
+
+_AGAIN_SECONDS: Final = 1800.0
+"""When an object is looked at again that could not be compacted."""
+
+
+class ObjectCompaction:
+    """Compacts within the month's budget, one step at a time."""
+
+    def __init__(
+        self,
+        context: BucketContext,
+        segments: OpenSegments,
+        lease: Lease,
+        uploader: Uploader,
+        upkeep: Upkeep,
+        inspection: Inspection,
+    ) -> None:
+        self._context = context
+        self._requests = context.requests
+        self._table = context.table
+        self._segments = segments
+        self._lease = lease
+        self._uploader = uploader
+        self._upkeep = upkeep
+        self._inspection = inspection
+        self._passed_over: dict[int, float] = {}
+        self._searched = set[int]()
+        """The objects that were read for blocks which are damaged elsewhere."""
+        self.turn = asyncio.Lock()
+
+    async def step(self) -> int:
+        """As `BlockStore.compact`, for several objects at a time: what counts in them makes one new object."""
+        context, freed = self._context, 0
+        async with self.turn:
+            now = loop_time()
+            self._passed_over = {number: again for number, again in self._passed_over.items() if again > now}
+            while freed <= 0 and self._lease.is_settled and self._upkeep.allows(0, 1):
+                loads, merging = await context.run(Lane.CARE, self._choose, {*self._passed_over})
+                if not loads:
+                    break
+                self._passed_over |= dict.fromkeys((load.number for load in loads), now + _AGAIN_SECONDS)
+                emptied = [one for load in loads if (one := await self._empty(load, merging=merging))]
+                freed = await self._delete(emptied) if emptied else 0
+        return max(0, freed)
+
+    def _choose(self, passed_over: set[int]) -> tuple[list[SegmentLoad], bool]:
+        loads = self._segments.readers[Lane.CARE].index.loads()
+        passed_over |= self._context.disk.spooled
+        return choose_objects(
+            (one for one in loads if one.number not in passed_over), segment_size=self._context.segment_size
+        )
+
+    async def _empty(self, load: SegmentLoad, *, merging: bool) -> tuple[StoredObject, int] | None:
+        """Carry what counts in an object to the spool, if that pays; return it, and the bytes that this will free."""
+        if (stored := await self._context.run(Lane.CARE, self._table.find, load.number)) is None:
+            return None
+        contents = await self._upkeep.contents(stored)
+        blocks, size = contents.blocks, load.live + contents.lists_size
+        if (not merging and size > WORTH_SHARE * load.size) or (blocks and self._uploader.failure):
+            return None
+        start, stop = (blocks[0].offset, blocks[-1].stop) if blocks else (0, 0)
+        uploaded = SEGMENT_HEADER_SIZE + 2 * size - sum(one.header.length for one in blocks)  # with the summary
+        if size and not await self._upkeep.spend(stop - start + uploaded, 2):
+            return None
+        data = b""
+        if blocks:
+            async with self._inspection.noting_failure(stored.number, start, stop):
+                data = found[0] if (found := await self._requests.get(str(stored.name), start, stop)) else b""
+            if len(data) < stop - start:
+                self._inspection.suspects[stored.number] = None
+                return None
+        _, carried = await self._upkeep.carry(contents, [*blocks, *contents.others], data, start)
+        return stored, stored.name.size - carried
+
+    async def _delete(self, emptied: Sequence[tuple[StoredObject, int]]) -> int:
+        """Delete objects once the bucket has all that was carried out of them; a full one loses those without any."""
+        if any(gain < stored.name.size for stored, gain in emptied):
+            with suppress(BucketError, NoSpaceError):
+                await self._uploader.flush(self._context.disk.spooled)
+        await self._lease.renew()
+        unneeded, sought = await self._context.run(Lane.DISK, self._sort, [stored.number for stored, _ in emptied])
+        freed = 0
+        for stored, gain in emptied:
+            if stored.number in unneeded and self._lease.is_settled and await self._upkeep.spend(0, 1):
+                await self._requests.delete(str(stored.name))
+                await self._upkeep.forget(stored.number)
+                freed += gain
+                if self._lease.refusal:  # there may be room for a marker now, and for another process's claims
+                    self._lease.hurry()
+                    await self._lease.renew()
+            elif stored.number in sought - self._searched and await self._upkeep.spend(stored.name.size, 1):
+                async with self._inspection.noting_failure(stored.number, 0, stored.name.size):
+                    await self._inspection.check(stored)
+                    self._searched.add(stored.number)
+        self._uploader.wake(retry=freed > 0)
+        return freed
+
+    def _sort(self, numbers: Sequence[int]) -> tuple[set[int], set[int]]:
+        """Return the objects that can be deleted, and those that may have the last copy of something damaged."""
+        index, unneeded, sought = self._segments.index, set[int](), set[int]()
+        self._segments.carrier.persist()
+        damaged = {*index.damaged(self._context.clock.now()), *index.lost_parts()}
+        for number in numbers:
+            headers = [record.header for record in self._table.records(number)]
+            lying = set(index.extents([BlockId(one.id) for one in headers if one.kind is RecordKind.BLOCK]))
+            lying |= {place.segment for one in headers if (place := index.signed_place(one.kind, one.id))}
+            if any(one.id in damaged for one in headers):
+                sought.add(number)
+            elif lying.isdisjoint({number, *self._context.disk.spooled}):
+                unneeded.add(number)
+        return unneeded, sought

@@ -1,0 +1,190 @@
+"""Find the objects that are gone, changed or unreadable, and take their blocks out of service."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.bucket.objects import OBJECTS, Record, is_summary
+from capsa.core.ids import BlockId
+from capsa.errors import CapsaError
+from capsa.runtime import Lane, in_parallel, loop_time
+from capsa.stores.base import Scrubbed
+from capsa.stores.bucket.base import BucketError, ObjectInfo, fresh
+from capsa.stores.bucket.context import BucketContext, OpenSegments
+from capsa.stores.bucket.lease import Lease
+from capsa.stores.bucket.requests import AT_ONCE
+from capsa.stores.bucket.table import StoredObject
+from capsa.stores.bucket.upkeep import Contents, Upkeep
+
+_UNREADABLE_SECONDS: Final = 2 * 86400.0
+"""An object that fails for so long, while the bucket answers, counts as lost. It is not deleted, and may return."""
+_LISTING_PRICE: Final = 12
+"""In GETs, at Amazon."""
+
+_log = logging.getLogger(__name__)
+
+
+class _FailedRead(Struct):
+    """A range that could not be read `since` a time of the loop, and the `error` once a later attempt failed too."""
+
+    start: int
+    stop: int
+    since: float
+    error: CapsaError | None = None
+
+
+class Inspection:
+    """All methods raise `BucketError` while the bucket does not answer, and take nothing for lost then."""
+
+    def __init__(self, context: BucketContext, segments: OpenSegments, lease: Lease, upkeep: Upkeep) -> None:
+        self._context = context
+        self._requests = context.requests
+        self._table = context.table
+        self._segments = segments
+        self._lease = lease
+        self._upkeep = upkeep
+        self._checking = asyncio.Lock()
+        self._failed: dict[int, _FailedRead] = {}
+        self.suspects: dict[int, ObjectInfo | None] = {}
+        """The objects that `check_suspects` is to look at, and how the bucket described them, if it did."""
+        self.has_forgotten = False
+        """Whether an object was given up since this was cleared."""
+
+    @property
+    def failure(self) -> CapsaError | None:
+        """Return why some objects keep failing, though the bucket answers."""
+        return next((read.error for read in self._failed.values() if read.error), None)
+
+    def note_failure(self, number: int, start: int, stop: int) -> None:
+        """Have a range of an object tried again later."""
+        self._failed.setdefault(number, _FailedRead(start, stop, loop_time()))
+
+    def forget_failures(self) -> None:
+        """Blame no single object: the whole bucket is down."""
+        self._failed.clear()
+
+    async def vouch(self, numbers: Iterable[int]) -> None:
+        """Make sure, before a receipt, that these objects are as they were written; take out what is not."""
+        objects = await self._context.run(Lane.READ, lambda: [*filter(None, map(self._table.find, sorted(numbers)))])
+        if len(objects) > _LISTING_PRICE:  # those of a large put are neighbours
+            page = await self._requests.page(OBJECTS, after=str(objects[0].name)[:-1])
+            listed = {one.name: one for one in page}
+            objects = [one for one in objects if not one.is_unchanged(listed.get(str(one.name)))]
+
+        async def vouch(stored: StoredObject) -> None:
+            if not stored.is_unchanged(info := await self._requests.look_up(str(stored.name))):
+                await self._upkeep.spend(stored.name.size if info else 0, 1, urgent=True)
+                await self.check(stored)
+
+        await in_parallel(vouch, objects, AT_ONCE)
+
+    async def check_suspects(self) -> None:
+        """Look at the `suspects`, and repeat the failed reads. What the budget leaves out, the next listing finds."""
+        while self.suspects:
+            number, info = self.suspects.popitem()
+            if stored := await self._context.run(Lane.CARE, self._table.find, number):
+                async with self.noting_failure(number, 0, stored.name.size):
+                    info = info or await self._requests.look_up(str(stored.name))
+                    if info is None or (
+                        not stored.is_unchanged(info) and await self._upkeep.spend(min(info.size, stored.name.size), 1)
+                    ):
+                        await self.check(stored)
+        for number, read in list(self._failed.items()):
+            stored = await self._context.run(Lane.CARE, self._table.find, number)
+            if stored is None or not await self._still_fails(stored, read):
+                self._failed.pop(number, None)
+            elif loop_time() >= read.since + _UNREADABLE_SECONDS:
+                await self._lose(stored, "cannot be read")
+                self._failed.pop(number, None)
+
+    async def _still_fails(self, stored: StoredObject, read: _FailedRead) -> bool:
+        try:
+            if self._upkeep.allows(read.stop - read.start, 1) and await self._upkeep.spend(0, 1):
+                await self._requests.get(str(stored.name), read.start, read.stop)
+                await self._upkeep.spend(read.stop - read.start, 0, urgent=True)
+        except BucketError as error:
+            await self._lease.renew(marking=False)
+            read.error = fresh(error)
+            return True
+        return False
+
+    @asynccontextmanager
+    async def noting_failure(self, number: int, start: int, stop: int) -> AsyncIterator[None]:
+        """Go on after an error with this range of an object, unless the whole bucket is down."""
+        try:
+            yield
+        except BucketError:
+            await self._lease.renew(marking=False)
+            self.note_failure(number, start, stop)
+
+    async def scrub(self, position: int, size: int) -> Scrubbed:
+        """As `BlockStore.scrub`, by whole objects. Without budget or bucket, the position stays."""
+        position, blocks, damaged = position or 1, list[Record](), list[BlockId]()
+        while stored := await self._context.run(Lane.CARE, self._table.first_from, position):
+            if size <= 0 or self._lease.outage:
+                break
+            contents = await self._upkeep.contents(stored)
+            if contents.blocks or contents.others:
+                if not await self._upkeep.spend(stored.name.size, 1, scrubbing=True):
+                    break
+                async with self.noting_failure(stored.number, 0, stored.name.size):
+                    damaged += await self.check(stored)
+                    blocks += contents.blocks
+            position, size = stored.number + 1, size - stored.name.size
+        size_bytes = sum(block.header.length for block in blocks)
+        return Scrubbed(position if stored else 0, len(blocks), size_bytes, tuple(damaged))
+
+    async def check(self, stored: StoredObject) -> list[BlockId]:
+        """Read an object whole; return its damaged blocks, which are out of service then.
+
+        The table has its claims and releases: after any damage they are written again. Blocks that count as
+        damaged, and are right here, return to service.
+        """
+        context = self._context
+        async with self._checking:
+            if await context.run(Lane.CARE, self._table.find, stored.number) != stored:
+                return []  # it was checked or compacted meanwhile
+            if (found := await self._requests.get(str(stored.name), 0, stored.name.size)) is None:
+                await self._lease.renew(marking=False)
+                return await self._lose(stored, "was deleted")
+            await context.run(Lane.DISK, self._take_back, stored, memoryview(found[0]))
+            contents = await self._upkeep.contents(stored)
+            damaged = await context.run(Lane.CARE, _find_damage, contents, memoryview(found[0]))
+            lost = list[BlockId]()
+            if damaged is not None:
+                _log.warning("object %s in the bucket was changed: %d blocks are damaged", stored.name, len(damaged))
+                lost, _ = await self._upkeep.carry(contents, [*damaged, *contents.others], found[0], 0)
+                self._segments.guard.taken_out.append(stored.number)
+            if (stamp := found[1].stamp) != stored.stamp:
+                await context.run(Lane.DISK, self._table.set_stamps, {stored.number: stamp})
+            return lost
+
+    def _take_back(self, stored: StoredObject, data: memoryview) -> None:
+        blocks = {BlockId(one.header.id): one for one in self._table.records(stored.number) if one.is_block}
+        sought = (blocks[block] for block in self._segments.index.damaged_among([*blocks]))
+        if right := [one for one in sought if one.matches(data[one.start : one.stop])]:
+            self._segments.index.commit([(one.header, stored.place(one), None) for one in right], [])
+
+    async def _lose(self, stored: StoredObject, reason: str) -> list[BlockId]:
+        contents = await self._upkeep.contents(stored)
+        lost, _ = await self._upkeep.carry(contents, [*contents.blocks, *contents.others], b"", 0)
+        await self._upkeep.forget(stored.number)
+        if lost:
+            _log.warning("object %s in the bucket %s: %d blocks count as damaged", stored.name, reason, len(lost))
+            self._segments.guard.taken_out.append(stored.number)
+            self.has_forgotten = True
+        return lost
+
+
+def _find_damage(contents: Contents, data: memoryview) -> list[Record] | None:
+    """Return the blocks that are wrong in an object's bytes; None if all that counts is right, in the table too."""
+    name = contents.stored.name
+    damaged = [one for one in contents.blocks if not one.matches(data[one.start : one.stop])]
+    is_whole = is_summary(name, data[name.segment_size :]) and all(one.matches(one.payload) for one in contents.others)
+    return damaged if damaged or not is_whole else None
