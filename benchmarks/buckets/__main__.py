@@ -12,7 +12,6 @@ import filecmp
 import json
 import os
 import statistics
-import subprocess
 import tempfile
 import time
 from collections import defaultdict
@@ -153,14 +152,10 @@ def main() -> None:
     parser.add_argument("server", choices=SERVERS)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--gib", type=int, nargs="*", default=[1, 10], help="sizes of the file; needs 4 times the room")
-    parser.add_argument("--line", help="a rate for the loopback device, as tc(8) takes it: 1gbit")
     options = parser.parse_args()
     program = obtain(options.server)
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     with loopback_alone(), tempfile.TemporaryDirectory() as room, serving(program, Path(room, "server")) as server:
-        if options.line:
-            limit = ("tbf", "rate", options.line, "burst", "1mb", "latency", "50ms")
-            subprocess.run(["tc", "qdisc", "add", "dev", "lo", "root", *limit], check=True)
         asyncio.run(compare(server, 1))  # a new server is slow at first
         print(json.dumps(asyncio.run(compare(server, options.rounds))), flush=True)
         for size in options.gib:

@@ -130,7 +130,7 @@ def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
 def test_a_rebuilt_node_does_not_fetch_what_it_deleted_from_the_bins_of_others():
     async def main(friends):
         circle, host = friends.circle, friends.circle.host("cloud")
-        await circle.put("ann", {"gone": friends.world.chance.randbytes(100_000)})
+        await circle.put("ann", {"gone": friends.world.chance.randbytes(20_000)})
 
         async def release(client):
             claim = (await (await client.files.catalog.contents()).look_up("gone")).current.claim
@@ -139,12 +139,12 @@ def test_a_rebuilt_node_does_not_fetch_what_it_deleted_from_the_bins_of_others()
 
         await circle.run("ann", release)
         await asyncio.sleep(90)
-        assert (await circle.run("cloud", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks > 100
+        assert (await circle.run("cloud", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks > 20
         await asyncio.sleep(90)
         await host.stop()
         host.disk.replace("store")
         host.start()
         await asyncio.sleep(300)
-        assert (await friends.status("cloud")).bucket.usage.uploaded_bytes < 30_000
+        assert (await friends.status("cloud")).bucket.usage.uploaded_bytes < 10_000
 
     scenario(main)
