@@ -17,6 +17,8 @@ from capsa.node.storage import Storage
 class StubStorage(Storage):
     """Has only the stores that it is given, and reads claim parts from `store`."""
 
+    bucket = None
+
     def __init__(self, config: Any, *, state: Any = None, **stores: Any) -> None:
         vars(self).update(stores, _config=config, state=state, capacity=getattr(config, "capacity", 0))
         self.copy_rule = lambda owner: CopyRule()
