@@ -227,7 +227,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a cancellation is swallowed",
         {Invariant.ALIVE},
         Edit(
-            "node/periodic.py",
+            "runtime.py",
             """
             await event.wait()
     except TimeoutError:
