@@ -55,7 +55,7 @@ class BucketContext(Struct, frozen=True):
                 raise
 
     async def load_usage(self) -> None:
-        """Add what earlier processes used to what this one has counted."""
+        """Add the saved usage to this process's counts."""
         saved = (await self.run(Lane.DISK, self.table.facts)).get(_USAGE, b"")
         with suppress(FormatError):
             for usage in decode(_Months, saved, size_max=len(saved), grows=True).usages:

@@ -56,7 +56,7 @@ class Lease:
 
     @property
     def is_settled(self) -> bool:
-        """Whether an earlier process that still runs would have shown by now: only then may objects be deleted."""
+        """Whether objects may be deleted: any other running process has had time to object."""
         return self.outage is None and loop_time() >= self.since + self._settle_s
 
     def check(self) -> None:

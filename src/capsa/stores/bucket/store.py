@@ -1,7 +1,7 @@
 """The segment store in a bucket.
 
-`put` and `release` return once the spool has their records. `claim`, and all that tells of blocks being kept here, also
-waits for the bucket. While that does not answer they raise `BucketError`: a block is missing only if it says so.
+`put` and `release` return once the spool has their records. `claim`, `claimed`, `present` and `retained` also
+wait for the bucket. While that does not answer they raise `BucketError`: a block is missing only if it says so.
 """
 
 from __future__ import annotations
