@@ -18,6 +18,7 @@ from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
 from capsa.core.control.packs import ForgetPieces
 from capsa.core.control.status import Peers, PeersReply
+from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.publications import combine
@@ -86,7 +87,7 @@ async def _compact(connection: HomeConnection, *, puts: bool, asked: bool, progr
         first = survey = await _survey(connection, puts=puts)
         may_pack = (await ask_forms(connection.link)).for_owner
         left = _alive(first) if asked else max(_MOVED_MAX, _alive(first) // _UNASKED_SHARE)
-        while may_pack and (budget := min(left, _MOVED_MAX, await _room(connection))) > 0:
+        while may_pack and (budget := min(left, _MOVED_MAX, await _room(connection, survey))) > 0:
             rewrite = survey.usage.choose(budget, DEFAULT_SHAPE, _PIECES_MAX)
             is_repeat = any(rewrite.packs & earlier.packs for earlier in done)
             if is_repeat or not _is_worth_it(survey, rewrite, asked=asked):
@@ -96,7 +97,7 @@ async def _compact(connection: HomeConnection, *, puts: bool, asked: bool, progr
             done.append(rewrite)
             if rewrite.is_all:
                 break
-            left, survey = left - rewrite.moved, await _survey(connection, puts=puts)
+            left, survey = left - rewrite.moved, await _survey(connection, puts=puts, earlier=survey)
     if may_pack:  # rows of dead pieces go with all others; the next put learns what lives from the catalog
         await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
     return _summary(first, done)
@@ -108,16 +109,16 @@ def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
     return rewrite.freed > (_CLAIM_SIZE * entries if asked else _FREED_MIN + 2 * _ENTRY_SIZE * entries)
 
 
-async def _survey(connection: HomeConnection, *, puts: bool) -> Survey:
+async def _survey(connection: HomeConnection, *, puts: bool, earlier: Survey | None = None) -> Survey:
     link = connection.link
     published = combine(await read_publications(link, connection.home.network, own=True)).folders
     rules = Rules(connection.clock.now(), [folder.key for folder in published], puts)
-    survey = Survey(link, await connection.contents(), rules, DEFAULT_SHAPE)
+    survey = Survey(link, await connection.contents(), rules, DEFAULT_SHAPE, earlier)
     await survey.measure()
     return survey
 
 
-async def _room(connection: HomeConnection) -> int:
+async def _room(connection: HomeConnection, survey: Survey) -> int:
     """Return the bytes that may be written: the old packs stay in the bins, so half of the free space at most."""
     others = [one for one in (await connection.link.ask(Peers(), PeersReply)).nodes if one.capacity]
     others = [one for one in others if one.node != connection.home.node]
@@ -125,7 +126,8 @@ async def _room(connection: HomeConnection) -> int:
     free = [room.room if room else 0]
     if others and (copies := min(connection.facts.copies, len(others))):
         free.append(sum(one.free for one in others) // copies)
-    return min(free) // 2
+    budget = min(free) // 2
+    return min(budget, window_size(room.room)) if room and survey.has_remote else budget
 
 
 def _alive(survey: Survey) -> int:

@@ -3,6 +3,9 @@
 A moved version gets a new claim on all its packs, and only when that has its copies does a new entry replace the old
 one; then snapshots are written anew in the same way. Nothing deletes a pack: it goes with its last claim, by way of the
 bin. So at every moment, all that any entry names is claimed. Chunks are not compressed again.
+
+Without a local copy, the old packs are fetched into memory only, and the new ones leave this disk before they are
+recorded.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.catalog.recorder import CatalogTransaction, Replaced
+from capsa.client.copies.offload import ask_room
 from capsa.client.files.blocks import entries_of
 from capsa.client.packs.index import PieceIndex
 from capsa.client.packs.outbox import Outbox, PackClaim
@@ -25,6 +29,10 @@ from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.entries import MOVED, Entry, Packing, RemovalEntry, VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import attributes_of, describe, with_packing
+from capsa.core.claims import make_part
+from capsa.core.control.claims import Adopt
+from capsa.core.control.commands import Committed
+from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.chunks import open_root
 from capsa.core.files.pack_usage import Rewrite
@@ -60,7 +68,7 @@ class Compactor:
         self._rewrite = rewrite
         self._progress = progress
         self._index = PieceIndex(self._link, files.recorder.owner, files.entropy, files.shape)
-        self._packers: dict[tuple[int, bool], Packer] = {}
+        self._packers: dict[tuple[int, bool, bool], Packer] = {}
         self._copied: dict[tuple[Packer, BlockId, int], Piece] = {}
         """The new pieces, by the places of the old ones: files that shared one go on doing so."""
         self._moved: dict[Identity, VersionEntry] = {}
@@ -93,10 +101,8 @@ class Compactor:
         counts = await self._recorder.signer.commit_all([item for item, _ in items], number=after)
         for move, durable in zip(moves, counts, strict=True):
             if min(durable, move.claim.durable) < min(move.need.durable, Redundancy(move.need.version.copies).wanted):
-                raise UnreachableError(
-                    "Too few nodes take new copies now, so the old packs stay.",
-                    "Run the command again when more nodes are online and have room.",
-                )
+                raise _too_few_copies()
+        await self._drop_local_copies(moves)
         new = {
             identity_of(move.need.version): _moved(move, blocks) for move, (_, blocks) in zip(moves, items, strict=True)
         }
@@ -105,10 +111,28 @@ class Compactor:
         self._moved |= new | recorded
         await self._index.note(row for one in new.values() for row in self._index.rows_of(one))
 
+    async def _drop_local_copies(self, moves: Sequence[_Move]) -> None:
+        """Shed or offload each new claim as the old one was; raises `UnreachableError` unless its copies are proven."""
+        shed: set[ClaimId] = set()
+        if await self._is_any_shed(moves):
+            shed = {move.claim.id for move in moves if await self._is_any_shed([move])}
+        remote = {move.claim.id for move in moves if move.need.remote}
+        steps = {OffloadStep.SHED: shed, OffloadStep.SPREAD: remote - shed, OffloadStep.FREE: remote - shed}
+        for step, some in steps.items():
+            claims, part = tuple(sorted(some)), 0
+            while claims and (reply := await self._link.ask(Offload(claims, step, part), OffloadReply)).part:
+                if any(claims[place] in remote for place in reply.short):
+                    raise _too_few_copies()
+                part = reply.part
+
+    async def _is_any_shed(self, moves: Sequence[_Move]) -> bool:
+        room = await ask_room(self._link, [move.need.version.claim for move in moves])
+        return room is not None and room.shed
+
     async def _copy(self, need: Need, claim_id: ClaimId, outbox: Outbox) -> _Move:
         """Write the pages of a version anew, and those of its chunks that lie in the old packs."""
         version, shape = need.version, self._files.shape
-        packer = self._packer(version)
+        packer = self._packer(need)
         claim = PackClaim(self._recorder.signer, outbox, claim_id, StoragePolicy(version.copies), wait=True)
         root = open_root(version.cap, await self._link.fetch(version.root), shape)
         assert isinstance(root, PackedRoot)
@@ -118,15 +142,31 @@ class Compactor:
             await outbox.send(packer)
             self._progress(piece.stored)
             return _Move(need, claim, piece)
-        tree = PackedTree(packer)
+        tree, old_packs = PackedTree(packer), set[BlockId]()
         async for one in entries_of(version.cap, self._link.fetch, shape):
             if isinstance(one, WantedChunk) and isinstance(one.entry, PieceRef):
                 tree.add(await self._chunk(one.entry, packer, claim, is_named=version.size > shape.inline_max))
                 await claim.add_tree(tree, packer)
-                await claim.claim_above()
+                if need.remote:
+                    old_packs.add(one.entry.id)
+                else:
+                    await claim.claim_above()
         piece = tree.finish(Metadata.of(root), root.digest)
         await claim.add_tree(tree, packer)
+        if need.remote:
+            await self._claim_remotely(claim, old_packs)
+            await claim.claim_above()
         return _Move(need, claim, piece)
+
+    async def _claim_remotely(self, claim: PackClaim, old_packs: Collection[BlockId]) -> None:
+        """Claim those of its old packs that a version still needs, without fetching them."""
+        owner = self._recorder.owner
+        for item in claim.take_among(old_packs):
+            part = make_part(owner.keys.signing, owner.network, owner.device, claim.parts, [item])
+            reply = await self._link.ask(Adopt(part.signed, (0,), listed=True), Committed)
+            claim.parts += 1
+            if min(reply.durable) < Redundancy(item.copies).wanted:
+                raise _too_few_copies()
 
     async def _chunk(self, ref: PieceRef, packer: Packer, claim: PackClaim, *, is_named: bool) -> Piece:
         """Return where a chunk lies from now on."""
@@ -140,11 +180,18 @@ class Compactor:
             self._progress(piece.stored)
         return piece
 
-    def _packer(self, version: VersionEntry) -> Packer:
-        if (group := (version.copies, version.kind is Kind.FILE)) not in self._packers:
+    def _packer(self, need: Need) -> Packer:
+        if (group := (need.version.copies, need.version.kind is Kind.FILE, need.remote)) not in self._packers:
             secret, seed = self._recorder.owner.keys.convergence, self._files.entropy.take(ENTROPY_SIZE)
             self._packers[group] = Packer(secret, seed, self._files.shape)
         return self._packers[group]
+
+
+def _too_few_copies() -> UnreachableError:
+    return UnreachableError(
+        "Too few nodes take new copies now, so the old packs stay.",
+        "Run the command again when more nodes are online and have room.",
+    )
 
 
 async def _in_batches(needs: AsyncIterator[Need]) -> AsyncIterator[list[Need]]:

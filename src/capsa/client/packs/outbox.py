@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import Final
 
 from capsa.client.link import HomeLink
@@ -135,6 +135,13 @@ class PackClaim:
             )
             self.parts += 1
         return True
+
+    def take_among(self, packs: Container[BlockId]) -> list[ClaimItem]:
+        """Return items for the unclaimed packs that are among `packs`. The caller signs a part for each."""
+        taken = [pack for pack in self._unclaimed.values() if pack.id in packs]
+        self._unclaimed = {name: pack for name, pack in self._unclaimed.items() if pack.id not in packs}
+        self._claimed.update(pack.id for pack in taken)
+        return [self._item(some) for some in batched(taken, PART_BLOCKS_MAX)]
 
     def take_item(self) -> tuple[ClaimItem, int]:
         """Return the packs that no part claims yet, all of them sealed, and the number of all packs of the version."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import TypeAlias
 
 from msgspec import Struct
@@ -18,8 +18,9 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import shared_roots
 from capsa.core.catalog.pages import Page
+from capsa.core.control.claims import ClaimBlocks, TellBlocks
 from capsa.core.files.names import SEPARATOR
-from capsa.core.files.pack_usage import PackUsage, PackUse
+from capsa.core.files.pack_usage import Footprint, PackUsage, PackUse, estimate_use
 from capsa.core.files.pages import PieceRef, Shape
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.snapshots.listing import pages_of, versions_on
@@ -27,6 +28,8 @@ from capsa.core.snapshots.record import SHARED
 
 Series: TypeAlias = tuple[NodeId, str]
 """The snapshots that one device made of one folder: they share pages and claims, and are written anew together."""
+_Piece: TypeAlias = tuple[BlockId, int, int, int]
+"""A pack, its size, and the offset and stored size of a piece in it."""
 
 
 class Rules(Struct, frozen=True):
@@ -46,19 +49,25 @@ class Rules(Struct, frozen=True):
 class Need(Struct, frozen=True):
     """A packed version that the catalog has, or a `series` of snapshots; it has so many `durable` copies.
 
-    It is `movable` if the rules allow that, and this home has all of it and answers for its claim.
+    It is `movable` if the rules allow that, and this home can read all of it and answers for its claim.
     """
 
     version: VersionEntry
     series: Series | None
     movable: bool
     durable: int
+    remote: bool = False
+    """Whether it has no local copy."""
 
 
 class Survey:
     """One look at the catalog and all snapshots."""
 
-    def __init__(self, link: HomeLink, contents: CurrentContents, rules: Rules, shape: Shape) -> None:
+    def __init__(
+        self, link: HomeLink, contents: CurrentContents, rules: Rules, shape: Shape, earlier: Survey | None = None
+    ) -> None:
+        """Pages that an `earlier` survey fetched from other nodes are not fetched again."""
+        self._fetched: dict[tuple[BlockId, int], list[_Piece]] = earlier._fetched if earlier else {}
         self._link = link
         self._contents = contents
         self._home = contents.owner.device
@@ -70,13 +79,54 @@ class Survey:
         self.usage = PackUsage()
         self.entries = Counter[Series | None]()
         """How many packed versions the catalog has, and each series."""
+        self.has_remote = False
+        """Whether any movable version has no local copy."""
 
     async def measure(self) -> None:
         """Fill in `usage` and `entries`. Raises as `read_snapshots`, also for a page of a snapshot."""
+        remote: dict[Need, Footprint] = {}
         async for need in self.needs():
             self.entries[need.series] += 1
-            for use in await self._uses(need):
-                use.add_user(need.series, movable=need.movable)
+            self.has_remote |= need.remote and need.movable
+            if not need.remote or need.version.blocks == 1:
+                await self._count(need)
+            elif need not in remote:
+                remote[need] = await self._footprint(need.version)
+        await self._count_remote(remote)
+
+    async def _count(self, need: Need) -> None:
+        for use in await self._uses(need):
+            use.add_user(need.series, movable=need.movable)
+
+    async def _count_remote(self, remote: Mapping[Need, Footprint]) -> None:
+        """Count versions that span packs on other nodes: exactly if a pack seems sparse, otherwise by an estimate.
+
+        Most packs contain a page of such a version, so reading all pages would download most of the backup.
+        """
+        sizes = {pack: size for one in remote.values() for pack, size in one.packs.items()}
+        estimates = estimate_use(remote.values())
+        sparse = {pack for pack, size in sizes.items() if self.usage.may_be_sparse(pack, size, estimates[pack])}
+        sparse -= {pack for need, one in remote.items() if not need.movable for pack in one.packs}
+        unread: list[Footprint] = []
+        for need, footprint in remote.items():
+            if need.movable and not sparse.isdisjoint(footprint.packs):
+                await self._count(need)
+            else:
+                unread.append(footprint)
+        for need in remote:  # `users_of` must not read their pages either
+            self._walked.setdefault((need.version.root, need.version.cap.offset), ())
+        for pack, estimate in estimate_use(unread).items():
+            self.usage.add_estimate(pack, sizes[pack], estimate)
+
+    async def _footprint(self, version: VersionEntry) -> Footprint:
+        assert version.packing is not None
+        packs, part, first = dict[BlockId, int](), 0, 0
+        while True:
+            reply = await self._link.ask(TellBlocks((version.claim,), part, first), ClaimBlocks)
+            packs.update(zip(map(BlockId, reply.ids), reply.sizes, strict=True))
+            part, first = reply.part, reply.first
+            if not part:
+                return Footprint(version.key, version.packing.size, packs)
 
     async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[Need]:
         """Yield each movable version in these packs once, those of the catalog first; only after `measure`."""
@@ -88,7 +138,7 @@ class Survey:
                 yield need
 
     async def _uses(self, need: Need) -> Sequence[PackUse]:
-        """Count the pieces of a version, and return its packs; only the first one if its pages are not at home."""
+        """Count the pieces of a version, and return its packs; only the first one if its pages cannot be read."""
         version, packing = need.version, need.version.packing
         assert packing is not None
         stored = packing.size if version.blocks == 1 else packing.stored
@@ -98,23 +148,35 @@ class Survey:
         if version.blocks > 1 and need.durable:
             is_whole = False
             with unless_unreadable():
-                async for one in entries_of(version.cap, self._link.fetch, self._shape):
-                    ref = one.entry
-                    assert isinstance(ref, PieceRef)
-                    uses.add(self.usage.add(ref.id, ref.pack_size, ref.offset, ref.stored))
+                async for piece in self._pieces(need):
+                    uses.add(self.usage.add(*piece))
                 is_whole = True
             for use in uses:
                 use.add_user(None, movable=is_whole)
             self._walked[version.root, packing.offset] = tuple(uses)
         return tuple(uses)
 
+    async def _pieces(self, need: Need) -> AsyncIterator[_Piece]:
+        cap = need.version.cap
+        place, refs = (cap.root, cap.offset), entries_of(cap, self._link.fetch, self._shape)
+        if not need.remote:
+            async for one in refs:
+                yield _as_piece(one.entry)
+            return
+        if place not in self._fetched:
+            self._fetched[place] = [_as_piece(one.entry) async for one in refs]
+        for piece in self._fetched[place]:
+            yield piece
+
     async def needs(self) -> AsyncIterator[Need]:
         """Yield the packed versions of the catalog, then those of snapshots; the latter maybe repeatedly."""
         async for some in abatched(self._found(), BATCH_MAX):
             counts = await ask_copies(self._link, [one[0] for one in some], home=self._home, prove=False)
             for (version, series, is_free), copies in zip(some, counts, strict=True):
-                durable = copies.durable if copies.counted and not copies.offloaded else 0
-                yield Need(version, series, is_free and durable > 0 and self._rules.allow(version), durable)
+                must_wait = copies.offloaded and (copies.under_replicated or not copies.present)
+                durable = copies.durable if copies.counted and not must_wait else 0
+                movable = is_free and durable > 0 and self._rules.allow(version)
+                yield Need(version, series, movable, durable, copies.offloaded)
 
     async def _found(self) -> AsyncIterator[tuple[VersionEntry, Series | None, bool]]:
         async for view in self._contents.scan_all():
@@ -139,3 +201,8 @@ class Survey:
         if device not in self._own:
             self._own[device] = await is_own(self._link, device, home=self._home)
         return self._own[device]
+
+
+def _as_piece(ref: object) -> _Piece:
+    assert isinstance(ref, PieceRef)
+    return ref.id, ref.pack_size, ref.offset, ref.stored

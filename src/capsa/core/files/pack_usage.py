@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Hashable
+from collections import Counter
+from collections.abc import Hashable, Iterable, Mapping
 from math import inf
 from typing import Final
 
@@ -71,6 +72,28 @@ class Rewrite(Struct, frozen=True):
     """Whether no other pack was left out for the budget's sake."""
 
 
+class Footprint(Struct, frozen=True):
+    """What is known of a version's packs without reading its pages."""
+
+    key: str
+    stored: int
+    """The bytes of all its pieces."""
+    packs: Mapping[BlockId, int]
+    """The size of each pack that it claims."""
+
+
+def estimate_use(footprints: Iterable[Footprint]) -> Counter[BlockId]:
+    """Estimate the needed bytes of each pack: a version uses its packs evenly, and versions of one file overlap."""
+    by_file, by_pack = Counter[tuple[str, BlockId]](), Counter[BlockId]()
+    for one in footprints:
+        total = sum(one.packs.values())
+        for pack, size in one.packs.items():
+            by_file[one.key, pack] = max(by_file[one.key, pack], one.stored * size // total)
+    for (_, pack), estimate in by_file.items():
+        by_pack[pack] += estimate
+    return by_pack
+
+
 class PackUsage:
     """The use of all packs of an owner."""
 
@@ -83,6 +106,16 @@ class PackUsage:
         use = self.packs.get(pack) or self.packs.setdefault(pack, PackUse(size))
         self.pieces += use.add_piece(offset, stored)
         return use
+
+    def may_be_sparse(self, pack: BlockId, size: int, estimate: int) -> bool:
+        """Whether a pack would be rewritten if `estimate` bytes were needed in addition to its counted pieces."""
+        use = self.packs.get(pack) or PackUse(size)
+        return not use.pinned and 100 * (use.alive + estimate) < _ALIVE_PERCENT_MAX * size
+
+    def add_estimate(self, pack: BlockId, size: int, estimate: int) -> None:
+        """Count bytes whose positions in a pack are unknown. Such a pack cannot be rewritten."""
+        use = self.packs.setdefault(pack, PackUse(size))
+        use.alive, use.pinned = min(size, use.alive + estimate), True
 
     def choose(self, moved_max: int, shape: Shape, pieces_max: float = inf) -> Rewrite:
         """Return the emptiest packs, as many as hold so many live bytes and pieces; none if that frees nothing."""

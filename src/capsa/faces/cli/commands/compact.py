@@ -50,7 +50,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         puts = "" if options.all else ", stored by 'put' (see --all)"
         screen.note(
             f"{show_size(done.pinned)} are unused, but lie beside files that stay in place: these are shared, "
-            f"published, retained, offloaded{puts}, or from another of your computers (run 'capsa compact' there)."
+            f"published, retained, only on nodes that are offline or too few{puts}, "
+            "or from another of your computers (run 'capsa compact' there)."
         )
 
 

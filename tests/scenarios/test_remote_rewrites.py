@@ -1,0 +1,104 @@
+"""Compaction without a local copy: the holders get space back, and the data does not return to the owner's disk."""
+
+from __future__ import annotations
+
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.client.bin.listing import ask_blocks
+from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.offload import FileOffloader
+from capsa.client.files.blocks import blocks_of
+from capsa.client.packs.survey import Rules, Survey
+from capsa.errors import UnreachableError
+from capsa.testing.swarm.contents import content
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, Circle
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_rewrites import BACKUP, compact, empty_bin, remove, shown, snapshots, view
+
+pytestmark = pytest.mark.gate
+
+FILES = {f"file {number:02}": content(number, 20_000 if number == 30 else 400) for number in range(61)}
+KEPT = {key: FILES[key] for key in list(FILES)[::6]}
+
+
+async def stored_elsewhere(world, how):
+    circle = Circle(world, ["ann", "ben", "cem"], copies=1)
+    circle.packs = True
+    await circle.gather()
+
+    async def store(client):
+        await client.put(FILES, replace(BACKUP, local_copy=how != "shed"))
+        if how == "offloaded":
+            contents = await client.files.catalog.contents()
+            offloader = FileOffloader(client.link, contents, home=client.files.device, small=PAGE_SIZE)
+            assert not any([one.error async for one in offloader.offload(list(FILES))])
+
+    await circle.run("ann", store)
+    return circle
+
+
+async def thin_out(client):
+    await remove(client, *sorted(FILES.keys() - KEPT.keys()))
+    await snapshots(client).make()
+
+
+async def packs(client):
+    caps = [(await view(client, key)).current.cap for key in KEPT]
+    return {one.block: one.size for cap in caps async for one in blocks_of(cap, client.link.fetch, SHAPE)}
+
+
+async def copies(client):
+    versions = [(await view(client, key)).current for key in KEPT]
+    found = await ask_copies(client.link, versions, home=client.files.device)
+    return [(one.version.id, one.durable, one.wanted, one.offloaded) for one in found]
+
+
+@pytest.mark.parametrize("how", ["shed", "offloaded"])
+def test_compaction_keeps_the_copies_and_leaves_no_pack_on_this_disk(how):
+    async def main(world):
+        circle = await stored_elsewhere(world, how)
+        await circle.run("ann", thin_out)
+        old, counts = await circle.run("ann", packs), await circle.run("ann", copies)
+        await circle.run("ann", compact)
+        new = await circle.run("ann", packs)
+        assert old.keys() & new.keys() and sum(new.values()) < 0.75 * sum(old.values())
+        large = [pack for pack, size in (old | new).items() if size > 1024]
+        assert not any(one.here for one in await circle.run("ann", lambda client: ask_blocks(client.link, large)))
+        for name in circle.members:
+            await circle.run(name, empty_bin)
+        freed = await circle.run("ann", lambda client: ask_blocks(client.link, sorted(old.keys() - new.keys())))
+        assert not any(one.elsewhere for one in freed)
+        assert await circle.run("ann", copies) == counts
+        assert await circle.run("ann", shown) == [KEPT]
+
+    simulate(main, 0)
+
+
+def test_survey_downloads_no_pack_while_all_are_in_use():
+    async def work(client):
+        survey = Survey(client.link, await client.files.catalog.contents(), Rules(client.host.clock.now()), SHAPE)
+        with mock.patch.object(client.link, "fetch", wraps=client.link.fetch) as fetch:
+            await survey.measure()
+        assert survey.usage.packs.keys() >= (await packs(client)).keys()
+        assert survey.usage.packs.keys().isdisjoint(call.args[0] for call in fetch.call_args_list)
+
+    async def main(world):
+        await (await stored_elsewhere(world, "shed")).run("ann", work)
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_old_packs_stay_if_a_holder_leaves_meanwhile():
+    async def main(world):
+        circle = await stored_elsewhere(world, "offloaded")
+        await circle.run("ann", thin_out)
+        old = await circle.run("ann", packs)
+        outcome = await circle.attempt("ann", lambda client: compact(client, lambda: circle.cut_power("cem")))
+        assert isinstance(outcome, UnreachableError)
+        assert await circle.run("ann", packs) == old
+
+    simulate(main, 0)
