@@ -27,7 +27,7 @@ PURE = {
     *("fractions", "functools", "hashlib", "heapq", "hmac", "html", "itertools", "json", "math", "operator", "re"),
     *("shlex", "statistics", "string", "struct", "textwrap", "types", "typing", "unicodedata", "zlib"),
     *("blake3", "cryptography", "msgspec", "capsa.core", "capsa.errors", "capsa.runtime"),
-    *("array", "backports.zstd", "compression.zstd", "pyfastcdc"),
+    *("array", "backports.zstd", "compression.zstd", "pyfastcdc", "pyexpat", "xml.parsers"),
 }
 """What `core` may import, with what lies below."""
 OF_OTHER_PYTHONS = "backports" if sys.version_info >= (3, 14) else "compression"
@@ -180,6 +180,12 @@ def test_only_the_composition_root_names_concrete_stores_and_transports() -> Non
     assert not found, (
         "take a BlockStore, Disk or Transport as an argument: only node/storage.py and the start-up choose one"
     )
+
+
+def test_one_module_parses_xml():
+    parser = re.compile(r"^ *(?:from|import) (?:xml|lxml|pyexpat|defusedxml)\b", re.MULTILINE)
+    found = [_where(module) for module in MODULES if parser.search(module.read_text("utf-8"))]
+    assert found == ["core/xml_reader.py"], "use parse_xml: it limits what a document expands to"
 
 
 def test_a_thing_lives_where_its_noun_lives() -> None:

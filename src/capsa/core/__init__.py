@@ -5,7 +5,8 @@
 - The network: `members` says who belongs, `gossip` spreads what they sign, `peers` judges which nodes are there.
 - Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps, `bucket`
   how that lies in an object store.
-- Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes.
+- Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes;
+  `xml_reader` for the requests of S3 and WebDAV.
 - For people: `keystore` guards the owner's keys, `health` diagnoses, `text` parses and formats.
 - Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters` and `lots`.
 """

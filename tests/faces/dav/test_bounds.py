@@ -123,14 +123,16 @@ def prop(inner, space="x"):
         (413, prop("<a/>" * 1001)),
         (413, prop("<a>" * 40 + "</a>" * 40)),
         (413, prop("<x:a/>", "x" * 20_000)),
+        (413, prop('<a x:b="" x:c=""/>', "x" * 10_000)),
         (400, b'<!DOCTYPE a [<!ENTITY b "c">]>' + prop("&b;")),
         (400, b'<?xml version="1.0" encoding="nonsense"?>' + prop("")),
         (400, prop("<a>")),
+        (400, prop("<x:a/>", "}")),
         (207, iter([prop("<getetag/>")])),
         (207, b"\xef\xbb\xbf" + prop("<x:a/><b xmlns=''/>", "&quot;&lt;")),
         (207, ('<?xml version="1.0" encoding="utf-16"?>' + prop("<getetag/>").decode()).encode("utf-16")),
     ],
-    ids=range(11),
+    ids=range(13),
 )
 def test_xml_is_read_within_its_limits(drive, status, body):
     if status == 207:

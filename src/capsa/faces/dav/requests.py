@@ -3,30 +3,26 @@
 from __future__ import annotations
 
 import hashlib
-import io
 import re
 from base64 import b64encode
 from collections.abc import Collection
-from html import escape
 from typing import Final
 from urllib.parse import quote, unquote_to_bytes, urlsplit
 
-from defusedxml.ElementTree import iterparse
 from msgspec import Struct
 from starlette.requests import Request
 
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import nearest_mtime
 from capsa.core.ids import Buffer
+from capsa.core.xml_reader import XmlError, XmlLimitError, XmlLimits, parse_xml
 from capsa.errors import CapsaError
 from capsa.faces.http.conditions import parse_date
 from capsa.faces.http.routes.files import content_of
 
 XML_SIZE_MAX: Final = 64 * 1024
-ELEMENTS_MAX: Final = 1000
-DEPTH_MAX: Final = 32
-_NAMES_LENGTH_MAX: Final = 16 * 1024
-"""Of all elements, with their namespaces: a listing repeats them for each file."""
+_XML_LIMITS: Final = XmlLimits(elements=1000, attributes=2000, depth=32, names_length=16 * 1024)
+"""Names are limited tightly, because a listing repeats them for each file."""
 _UNIX_TIME: Final = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{0,9})[0-9]*)?")
 
 
@@ -107,18 +103,13 @@ async def read_document(request: Request, cut_off: CapsaError) -> Document:
 
 
 def _names_in(data: bytearray) -> frozenset[str]:
-    names, count, length, depth = set[str](), 0, 0, 0
+    """Return the names of all elements as `{namespace}name`. WsgiDAV parses only documents that pass here."""
     try:
-        for event, element in iterparse(io.BytesIO(data), ("start", "end"), forbid_dtd=True):
-            depth += 1 if event == "start" else -1
-            if event == "start":
-                names.add(element.tag)
-                count, length = count + 1, length + len(escape(element.tag))
-            if depth > DEPTH_MAX or count > ELEMENTS_MAX or length > _NAMES_LENGTH_MAX:
-                raise DavError(413, "The XML of this request has too many elements, or their names are too long.")
-    except (SyntaxError, ValueError, LookupError):  # the last for unknown encodings
-        raise DavError(400, "The XML of this request is malformed, or has a DTD.") from None
-    return frozenset(names)
+        root = parse_xml(bytes(data), _XML_LIMITS)
+    except XmlError as error:
+        status = 413 if isinstance(error, XmlLimitError) else 400
+        raise DavError(status, f"The XML of this request cannot be used: {error}.") from None
+    return frozenset(f"{{{one.namespace}}}{one.name}" if one.namespace else one.name for one in root.walk())
 
 
 class Promise:

@@ -4,75 +4,28 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import Final, NoReturn
-from xml.parsers import expat
+from typing import Final
 
-from msgspec import Struct, field
-
+from capsa.core.xml_reader import Element, XmlError, XmlLimits, parse_xml
 from capsa.faces.s3.errors import S3Error
 
 SIZE_MAX: Final = 4 * 1024 * 1024
 """Enough for 10,000 parts with their checksums, and for 1,000 of the longest names."""
-_ELEMENTS_MAX: Final = 60_000
-_DEPTH_MAX: Final = 8
+_LIMITS: Final = XmlLimits(elements=60_000, attributes=60_000, depth=8, names_length=SIZE_MAX)
 _NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"
 DECLARATION: Final = b'<?xml version="1.0" encoding="UTF-8"?>\n'
 _SPECIAL: Final = re.compile("[&<>\x00-\x1f\ufffe\uffff]")
 _NAMED: Final = {"&": "&amp;", "<": "&lt;", ">": "&gt;"}
 
 
-class Element(Struct):
-    """An element of a request, named without its namespace."""
-
-    name: str
-    text: str = ""
-    children: list[Element] = field(default_factory=list)
-
-    def each(self, name: str) -> Iterator[Element]:
-        """Yield the children of this name."""
-        return (child for child in self.children if child.name == name)
-
-    def child(self, name: str) -> Element | None:
-        """Return the first child of this name."""
-        return next(self.each(name), None)
-
-    def get(self, name: str) -> str | None:
-        """Return its text."""
-        return None if (child := self.child(name)) is None else child.text
-
-
 def parse(data: bytes, root: str) -> Element:
-    """Return a document whose outermost element has this name. It may have no DTD, and so no entities."""
-    parser, path, texts, count = expat.ParserCreate(namespace_separator=" "), [Element("")], [list[str]()], 0
-
-    def begin(name: str, attributes: object) -> None:
-        nonlocal count
-        count += 1
-        if count > _ELEMENTS_MAX or len(path) > _DEPTH_MAX:
-            raise malformed("it has too many elements")
-        path[-1].children.append(element := Element(name.rpartition(" ")[2]))
-        path.append(element)
-        texts.append([])
-
-    def add(text: str) -> None:
-        texts[-1].append(text)
-
-    def end(name: str) -> None:
-        path.pop().text = "".join(texts.pop())
-
-    def refuse(*_: object) -> NoReturn:
-        raise malformed("it has a DTD")
-
-    parser.buffer_text = True
-    parser.StartElementHandler, parser.EndElementHandler, parser.StartDoctypeDeclHandler = begin, end, refuse
-    parser.CharacterDataHandler = add
+    """Return a document whose outermost element has this name, in any namespace."""
     try:
-        parser.Parse(data, True)
-    except (expat.ExpatError, ValueError, LookupError) as error:  # the latter two for unknown encodings
+        found = parse_xml(data, _LIMITS)
+    except XmlError as error:
         raise malformed(str(error)) from None
-    if (found := path[0].child(root)) is None:
+    if found.name != root:
         raise malformed(f"it is no {root}")
     return found
 

@@ -17,12 +17,13 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Checksum, Labels, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.files.uploads import PartRecord
+from capsa.core.xml_reader import Element
 from capsa.errors import CapsaError
 from capsa.faces.s3 import checksums, metadata
 from capsa.faces.s3.bodies import SIZE_MAX, checksum_header
 from capsa.faces.s3.buckets import OWNER
 from capsa.faces.s3.conditions import write_condition
-from capsa.faces.s3.documents import DECLARATION, Element, element, error_document, fields, malformed, show_time
+from capsa.faces.s3.documents import DECLARATION, element, error_document, fields, malformed, show_time
 from capsa.faces.s3.errors import S3Error, as_s3_error
 from capsa.faces.s3.listings import COMMON, LINES_MAX, Page
 from capsa.faces.s3.locks import retention_of

@@ -15,11 +15,12 @@ from capsa.core.catalog.labels import Labels, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.files.exact_names import stored_form
 from capsa.core.ids import Buffer
+from capsa.core.xml_reader import Element
 from capsa.errors import CapsaError
 from capsa.faces.http.conditions import parse_range
 from capsa.faces.s3 import metadata
 from capsa.faces.s3.conditions import delete_condition, is_unchanged, parse_date, write_condition
-from capsa.faces.s3.documents import Element, element, fields, malformed, parse_time, show_time
+from capsa.faces.s3.documents import element, fields, malformed, parse_time, show_time
 from capsa.faces.s3.errors import S3Error, as_s3_error, not_implemented
 from capsa.faces.s3.locks import retention_of
 from capsa.faces.s3.lookup import find_source, find_version

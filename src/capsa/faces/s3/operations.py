@@ -11,9 +11,9 @@ from msgspec import Struct
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.xml_reader import Element
 from capsa.faces.s3 import documents
 from capsa.faces.s3.bodies import Body
-from capsa.faces.s3.documents import Element
 from capsa.faces.s3.errors import S3Error, not_implemented
 from capsa.faces.s3.messages import Request, Response
 from capsa.faces.s3.signatures import ChunkSigner
