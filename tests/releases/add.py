@@ -17,6 +17,13 @@ From 0.2.0 on:
     published             by the path under which Ben reads a folder of Ann's, what `get -r` makes of it
     secrets               how often the network got a new secret; the kits are from before
 
+From 0.3.0 on, most files are in packs, and `offloaded` includes the file of a backup without a local copy:
+
+    backups               the folders that were backed up: `texts` was compacted, `scans` has no local copy
+    thumbnails            the SHA-256 of each stored thumbnail, by the key of its photo
+    s3                    Ben's access keys, and what S3 answered about each version of his objects
+    cloud                 what `restore` makes of the backup in a fourth home, whose store is a bucket
+
 Neither file is ever made again. The nodes listen in 127.83.0.0/16, which nothing else uses: who opens a copy dials them
 in vain. Linux has all of 127.0.0.0/8; elsewhere the loopback interface has to be given the three addresses first.
 """
@@ -39,16 +46,20 @@ from pathlib import Path
 from typing import Any, Final
 
 from capsa.faces.cli.demo.processes import NodeProcess, command
+from tests.faces.s3.conftest import Bucket, Program, far_from_aws
+from tests.faces.s3.test_multipart import Upload
 from tests.homes import stop_all
+from tests.photos import photo
 from tests.releases.capsas import COMMITS, Capsa, released, until
-from tests.releases.homes import BEN, DESKTOP, HOMES, LAPTOP, tree
+from tests.releases.homes import BEN, BUCKET, CLOUD, DESKTOP, HOMES, LAPTOP, tree, use_bucket
+from tests.stores.bucket.service import KEY, s3_service
 
 _PASSPHRASES: Final = {LAPTOP: "ein Gefäß aus Holz", DESKTOP: "scrolls in a round case", BEN: ""}
 _RETAINED_UNTIL: Final = "2100-01-31"
 """Still to come for all who open this."""
 _SETTINGS: Final = 'preallocation = 0\nsegment_size = "64KiB"\n'
 """Several segments, which take no more room than they need."""
-_LEFT_OUT: Final = {"lock", "reserve", "http.address", *(f"{name}.log" for name in _PASSPHRASES)}
+_LEFT_OUT: Final = {"lock", "reserve", "http.address", "s3.address", *(f"{name}.log" for name in _PASSPHRASES)}
 """The next process of a home makes them anew."""
 _MODIFIED_SECONDS: Final = 1_700_000_000
 _CHUNKED_SIZE: Final = 70_000
@@ -66,6 +77,12 @@ from capsa.__main__ import main
 sys.exit(main())
 """
 """Runs a command that cuts files into small chunks: one that has several fits into a repository."""
+_THUMBNAIL: Final = """
+import sys, capsa
+with capsa.Client(sys.argv[1]) as home:
+    home.update_thumbnails()
+    sys.stdout.buffer.write(home.thumbnail(sys.argv[2]))
+"""
 _NEW_LETTER: Final = "\U000105d2\u0307"
 """Unicode 16 composes these two to one. Earlier versions do not know the first."""
 
@@ -93,12 +110,17 @@ class _Homes:
     def put_in_small_chunks(self, name: str, *words: str | Path) -> None:
         """Store something by a process that knows nothing of the usual size of a chunk."""
         _, _, _, *rest = command(self.root(name), "put", *map(str, words))
-        environment = {**os.environ, **self._capsa.environment, "CAPSA_PASSPHRASE": _PASSPHRASES[name]}
-        subprocess.run([sys.executable, "-c", _SMALL_CHUNKS, *rest], env=environment, check=True, stdout=sys.stderr)
+        self.run_python(name, _SMALL_CHUNKS, *rest)
 
-    def up(self, name: str) -> None:
+    def run_python(self, name: str, code: str, *arguments: str | Path) -> bytes:
+        """Return the output of a program that imports the release, and has the passphrase of a home."""
+        environment = {**os.environ, **self._capsa.environment, "CAPSA_PASSPHRASE": _PASSPHRASES[name]}
+        return subprocess.check_output([sys.executable, "-c", code, *arguments], env=environment)
+
+    def up(self, name: str, *options: str) -> NodeProcess:
         number = 1 + list(_PASSPHRASES).index(name)
-        self._nodes[name] = self._capsa.up(self.root(name), listen=f"tcp://127.83.0.{number}:0")
+        self._nodes[name] = self._capsa.up(self.root(name), *options, listen=f"tcp://127.83.0.{number}:0")
+        return self._nodes[name]
 
     def stop(self, *names: str) -> None:
         stop_all([self._nodes.pop(name) for name in names or list(self._nodes)])
@@ -139,6 +161,7 @@ def _make_sources(folder: Path) -> None:
     photos = folder / "photos"
     (photos / "album").mkdir(parents=True)
     (photos / "sea.txt").write_text("A picture of the sea.\n")
+    (photos / "red.jpg").write_bytes(photo("red"))
     (photos / "empty").touch()
     (photos / "run.sh").write_text("#!/bin/sh\n")
     (photos / "film.bin").write_bytes(random.Random(1).randbytes(_CHUNKED_SIZE))
@@ -150,6 +173,91 @@ def _make_sources(folder: Path) -> None:
     for number, path in enumerate(sorted(photos.rglob("*"))):
         time_ns = (_MODIFIED_SECONDS + number) * 10**9 + 123_456_789
         os.utime(path, ns=(time_ns, time_ns), follow_symlinks=False)
+
+
+def _write_texts(folder: Path, count: int, size: int) -> Path:
+    """Make a folder of files that compress to half of their `size`, and share no content."""
+    folder.mkdir()
+    chance = random.Random(folder.name)
+    for number in range(count):
+        (folder / f"{number}.txt").write_text(chance.randbytes(size // 2).hex())
+    return folder
+
+
+def _back_up_and_compact(homes: _Homes, work: Path) -> str:
+    """Make two snapshots whose files a compaction then moves into another pack; return the folder's key."""
+    texts = _write_texts(work / "texts", 4, 6000)
+    (texts / "dump.txt").write_text(random.Random(4).randbytes(_CHUNKED_SIZE).hex())
+    homes.ask(LAPTOP, "backup", texts)
+    (texts / "0.txt").write_text("Shortened.\n")
+    homes.ask(LAPTOP, "backup", texts)
+    homes.ask(LAPTOP, "rm", "--from-snapshots", "texts/dump.txt")
+    compacted = homes.ask(LAPTOP, "compact")
+    assert compacted["moved"] == compacted["alive"] > 0, compacted
+    for name in _PASSPHRASES:
+        homes.ask(name, "bin", "empty")
+    return texts.name
+
+
+def _back_up_without_local_copy(homes: _Homes, work: Path) -> str:
+    """Make a snapshot of `scans`, whose content only the desktop and Ben hold; return the folder's key."""
+    scans = _write_texts(work / "scans", 1, 40_000)
+    homes.ask(LAPTOP, "backup", scans, "--local-copy", "no")
+    assert homes.ask(LAPTOP, "info", "scans/0.txt")["offloaded"]
+    return scans.name
+
+
+def _store_thumbnail(homes: _Homes, key: str) -> dict[str, str]:
+    return {key: sha256(homes.run_python(LAPTOP, _THUMBNAIL, homes.root(LAPTOP), key)).hexdigest()}
+
+
+def _store_objects(homes: _Homes) -> dict[str, Any]:
+    """Store objects at Ben's node: with two versions, with a delete marker, with a lock, and by a multipart upload."""
+    homes.stop(BEN)
+    url = homes.up(BEN, "--http", "127.0.0.1:0", "--s3", "127.0.0.1:0").s3
+    homes.meet()
+    rights = {"writer": ("read,add,delete,lock", "--longest-lock", "30000d"), "reader": ("read",)}
+    keys = {
+        name: homes.ask(BEN, "access", "add", name, "--folder", "objects", "--can", *can)
+        for name, can in rights.items()
+    }
+    bucket = Bucket(Program(homes.root(BEN), url, key=keys["writer"]).s3, "objects")
+    bucket.create_bucket(ObjectLockEnabledForBucket=True)
+    for text in ("first", "second"):
+        bucket.put("report", text.encode(), Metadata={"draft": text}, ContentType="text/markdown")
+    bucket.put("hidden", b"behind a delete marker")
+    bucket.delete_object(Key="hidden")
+    bucket.put("locked", b"stays", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=_RETAINED_UNTIL)
+    upload = Upload(bucket, "parts")
+    upload.send(1, b"the only part")
+    upload.complete()
+    homes.ask(BEN, "wait")
+    logins = {name: {"id": key["id"], "secret": key["secret"]} for name, key in keys.items()}
+    return {"keys": logins, "names": bucket.names(), "versions": describe_objects(bucket)}
+
+
+def describe_objects(bucket: Bucket) -> list[dict[str, Any]]:
+    """Return what S3 answers about each version in a bucket, with its content."""
+    described = []
+    for version in bucket.list_object_versions()["Versions"]:
+        answer = bucket.get_object(Key=version["Key"], VersionId=version["VersionId"])
+        fields = {name: answer.get(name) for name in ("VersionId", "ETag", "ContentType", "Metadata", "ObjectLockMode")}
+        described.append({"Key": version["Key"], "Body": answer["Body"].read().decode(), **fields})
+    return described
+
+
+def _store_in_bucket(capsa: Capsa, folder: Path, work: Path) -> dict[str, dict[str, Any]]:
+    """Make a home whose store is a bucket, and save the bucket's objects; return the folder that it backed up."""
+    capsa = Capsa(capsa.name, {**capsa.environment, **KEY})
+    home, papers = folder / CLOUD, _write_texts(work / "papers", 3, 6000)
+    capsa.ask(home, "init", "--name", "Cloud", "--copies", "0", "--no-passphrase")
+    with s3_service() as service:
+        use_bucket(home, service.url)
+        capsa.ask(home, "backup", papers)
+    for name, data in service.objects.items():
+        (folder / BUCKET / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / BUCKET / name).write_bytes(data)
+    return tree(papers)
 
 
 def _store(homes: _Homes, work: Path) -> tuple[list[str], dict[str, str]]:
@@ -187,7 +295,7 @@ def _take_snapshots(homes: _Homes, work: Path) -> list[dict[str, Any]]:
     homes.ask(LAPTOP, "rm", "notes/list.txt")
     homes.ask(DESKTOP, "snapshot", "notes", "--name", "after the trip")
     return [
-        {**line, "tree": homes.fetch(LAPTOP, line["prefix"], "--at", line["name"])}
+        {**line, "tree": homes.fetch(LAPTOP, line["prefix"], "--at", line["id"])}
         for line in homes.lines(LAPTOP, "snapshots")
     ]
 
@@ -237,12 +345,17 @@ def make(capsa: Capsa, folder: Path) -> dict[str, Any]:
     homes = _Homes(capsa, folder)
     try:
         phrase = _make_network(homes, work)
+        backups = [_back_up_and_compact(homes, work), _back_up_without_local_copy(homes, work)]
         versions, removed = _store(homes, work)
         for form in ("txt", "html"):
             homes.ask(LAPTOP, "kit", "-o", folder / f"kit.{form}")
         later = {
             "snapshots": _take_snapshots(homes, work),
-            "offloaded": _offload(homes, work),
+            "offloaded": [*_offload(homes, work), "scans/0.txt"],
+            "backups": backups,
+            "thumbnails": _store_thumbnail(homes, "photos/red.jpg"),
+            "s3": _store_objects(homes),
+            "cloud": _store_in_bucket(capsa, folder, work),
             "published": _publish(homes),
             "secrets": _rotate(homes),
         }
@@ -288,7 +401,7 @@ def main(version: str) -> None:
     packed, listed = HOMES / f"{version}.tar.xz", HOMES / f"{version}.json"
     if packed.exists() or listed.exists():
         sys.exit(f"{packed} is there already, and is never made again.")
-    with tempfile.TemporaryDirectory() as place, tempfile.TemporaryDirectory() as code:
+    with tempfile.TemporaryDirectory() as place, tempfile.TemporaryDirectory() as code, far_from_aws():
         told = make(released(COMMITS[version], Path(code)), Path(place))
         HOMES.mkdir(exist_ok=True)
         packed.write_bytes(pack(Path(place)))

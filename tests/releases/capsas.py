@@ -19,9 +19,12 @@ from capsa.faces.cli.demo.processes import NodeProcess, Outcome, run
 COMMITS: Final = {
     "0.1.0": "d1cf689efe743c817e4d07e23fdfde595b16aaf4",
     "0.2.0": "7a2149c98f02f2db0c9919503f7859ee7e592667",
+    "0.3.0": "db8906df2965cd275ea4639ac234c35d32f55b3e",
 }
 """The releases: every later capsa opens their homes, and works in one network with their nodes."""
 FIRST: Final = "0.1.0"
+BEFORE_PACKS: Final = ("0.1.0", "0.2.0")
+"""The releases that cannot read packs. They also lack backups, drills, S3 and port mapping."""
 _GIVE_UP_SECONDS: Final = 120.0
 _REPOSITORY: Final = Path(__file__).parents[2]
 

@@ -13,6 +13,8 @@ HOMES: Final = Path(__file__).with_name("homes")
 RELEASES: Final = sorted(path.stem for path in HOMES.glob("*.json"))
 LAPTOP, DESKTOP, BEN = "laptop", "desktop", "ben"
 """Ann's two devices, and the other member."""
+CLOUD, BUCKET = "cloud", "bucket"
+"""A home in a network of its own whose store is a bucket, and the folder with that bucket's objects."""
 
 
 def manifest(release: str) -> dict[str, Any]:
@@ -24,6 +26,11 @@ def manifest(release: str) -> dict[str, Any]:
 def lay_out(release: str, folder: Path) -> None:
     """Copy a release's homes, and the kits that it printed, into a folder."""
     unpack((HOMES / f"{release}.tar.xz").read_bytes(), folder)
+
+
+def use_bucket(home: Path, url: str) -> None:
+    """Write the settings of a home whose store is the bucket of the tests' S3 service at `url`."""
+    (home / "capsa.toml").write_text(f'store = "s3://pool/node"\nstore_endpoint = "{url}"\ncapacity = "1GB"\n')
 
 
 def tree(folder: Path) -> dict[str, dict[str, Any]]:

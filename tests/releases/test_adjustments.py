@@ -7,11 +7,12 @@ import pytest
 from capsa import AsyncClient
 from capsa.api.home.settings import read_settings
 from capsa.errors import UnknownKindError
-from tests.releases.capsas import TODAY
+from tests.releases.capsas import BEFORE_PACKS, TODAY
 from tests.releases.test_together import mixed_network, old  # noqa: F401 - a fixture
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("old", BEFORE_PACKS, indirect=True)
 async def test_an_old_node_has_neither_and_gets_no_setting_that_it_cannot_read(tmp_path, old):  # noqa: F811
     with mixed_network(tmp_path, TODAY, old):
         status = TODAY.ask(tmp_path / "ben", "status")

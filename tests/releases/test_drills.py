@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.releases.capsas import TODAY
+from tests.releases.capsas import BEFORE_PACKS, TODAY
 from tests.releases.test_together import make_file, mixed_network, old  # noqa: F401 - a fixture
 
 
@@ -15,6 +15,9 @@ def test_an_old_holder_serves_a_drill_and_an_old_node_at_home_is_to_be_restarted
         network.put("ben", tmp_path / "film")
         network.stop("cleo")
         assert network.ask("ann", "drill")["outcome"] == "passed"
+        if old.name not in BEFORE_PACKS:
+            assert TODAY.ask(tmp_path / "ben", "drill")["outcome"] == "passed"
+            return
         refused = TODAY.run(tmp_path / "ben", "drill")
         assert refused.code == 1
         assert "Restart it" in refused.stderr + str(refused.documents)

@@ -1,4 +1,4 @@
-"""Snapshots, offloading, publishing and new secrets, shared between nodes of 0.2.0 and of today, in either role."""
+"""Snapshots, offloading, publishing and new secrets, shared between nodes of a release and of today, in either role."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.capsas import TODAY, released, until
+from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
 from tests.releases.test_together import Network, make_file, mixed_network, same
 
 
@@ -17,10 +17,11 @@ def _sees(network: Network, name: str, count: int, *words: str) -> bool:
 
 
 @pytest.mark.big
+@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
 @pytest.mark.parametrize("owner", ["old", "new"])
-def test_what_one_version_began_the_other_goes_on_with(tmp_path: Path, owner: str) -> None:
+def test_what_one_version_began_the_other_goes_on_with(tmp_path: Path, release: str, owner: str) -> None:
     """Ann's laptop and Cleo run one version; Ben, and Ann's desktop, the other."""
-    old = released("0.2.0", tmp_path / "released")
+    old = released(release, tmp_path / "released")
     one, other = (old, TODAY) if owner == "old" else (TODAY, old)
     with mixed_network(tmp_path, one, other, packs=False) as network:
         film, cut = make_file(tmp_path / "film", 1, 200_000), make_file(tmp_path / "cut", 2, 200_000)

@@ -74,8 +74,10 @@ def test_a_home_of_a_release_is_read(
             (one["name"], one["prefix"], one["files"]) for one in wanted["snapshots"]
         ]
         for one, told in zip(snapshots, wanted["snapshots"], strict=True):
-            list(laptop.get_folder(one.prefix, tmp_path / one.name, at=one))
-            assert tree(tmp_path / one.name) == told["tree"]
+            if told["tree"].keys() & wanted["offloaded"]:  # restored in `test_homes_with_backups`, beside its holders
+                continue
+            list(laptop.get_folder(one.prefix, tmp_path / one.id, at=one))
+            assert tree(tmp_path / one.id) == told["tree"]
     assert is_kept(before, home)
 
 
@@ -238,8 +240,8 @@ def test_the_members_of_a_release_go_on(family: Family) -> None:
 
     for key in wanted["offloaded"]:
         assert family.ask(LAPTOP, "info", key)[0]["offloaded"]
-        family.ask(LAPTOP, "get", key, "-o", family.home(key))
-        assert sha256(family.home(key).read_bytes()).hexdigest() == wanted["tree"][key]["sha256"]
+        family.ask(LAPTOP, "get", key, "-o", out := family.home(Path(key).name))
+        assert sha256(out.read_bytes()).hexdigest() == wanted["tree"][key]["sha256"]
     assert family.ask(BEN, "rotate")[0]["number"] == wanted["secrets"] + 1
 
     family.ask(LAPTOP, "unlock")
@@ -253,8 +255,8 @@ def test_the_members_of_a_release_go_on(family: Family) -> None:
     assert found.pop("new.txt")["sha256"] == sha256(note.read_bytes()).hexdigest()
     assert found == wanted["tree"]
     for told in wanted["snapshots"]:
-        family.ask("phone", "get", "-r", told["prefix"], "--at", told["name"], "-o", family.home(told["name"]))
-        assert tree(family.home(told["name"])) == told["tree"]
+        family.ask("phone", "get", "-r", told["prefix"], "--at", told["id"], "-o", family.home(told["id"]))
+        assert tree(family.home(told["id"])) == told["tree"]
 
 
 @pytest.mark.full
@@ -285,10 +287,18 @@ def test_what_a_member_of_a_release_held_is_made_again(family: Family, lost: str
         family.ask(DESKTOP, "rm", "far.bin")
     family.lose(lost)
     until(lambda: family.ask(DESKTOP, "status")[0]["peers"]["gone"], "a node that is gone, and counts no more")
-    until(lambda: family.run(DESKTOP, "verify").code == Exit.DONE, "all copies")
+    until(partial(has_all_copies, family), "all copies")
     for name in {BEN, LAPTOP, DESKTOP} - {lost}:
         family.stop(name)
     assert recovered(family, "cleo") == wanted
+
+
+def has_all_copies(family: Family) -> bool:
+    """Ask the desktop. Only the laptop knows that its backup without a local copy needs one copy less."""
+    outcome = family.run(DESKTOP, "verify")
+    if LAPTOP in family.names and [line["key"] for line in outcome.documents if "key" in line] == ["scans/0.txt"]:
+        outcome = family.run(LAPTOP, "verify")
+    return outcome.code == Exit.DONE
 
 
 def recovered(family: Family, member: str) -> dict[str, dict[str, Any]]:

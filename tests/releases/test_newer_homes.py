@@ -13,7 +13,7 @@ import pytest
 from blake3 import blake3
 
 from capsa.faces.cli.exits import Exit
-from tests.releases.capsas import FIRST, TODAY, Capsa, released
+from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released
 from tests.releases.homes import BEN, lay_out, tree
 from tests.releases.test_packs import make_texts
 from tests.releases.test_together import forgo_packs
@@ -87,7 +87,8 @@ def test_a_home_of_a_later_version_is_left_alone(tmp_path: Path, raise_version: 
 
 
 @pytest.mark.full
-def test_a_release_with_the_same_format_opens_a_home_of_today_without_packs(tmp_path):
+@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
+def test_a_release_with_the_same_format_opens_a_home_of_today_without_packs(tmp_path, release):
     home, note = tmp_path / "home", tmp_path / "note.txt"
     note.write_text("A note.")
     TODAY.ask(home, "init", "--name", "Ann", "--copies", "0", "--no-passphrase")
@@ -95,7 +96,7 @@ def test_a_release_with_the_same_format_opens_a_home_of_today_without_packs(tmp_
     TODAY.ask(home, "backup", make_texts(tmp_path / "docs"))
     TODAY.ask(home, "put", note)
     (home / "capsa.toml").unlink()
-    old = released("0.2.0", tmp_path / "code")
+    old = released(release, tmp_path / "code")
     old.ask(home, "get", "note.txt", "-o", tmp_path / "back")
     assert (tmp_path / "back").read_text() == "A note."
     old.ask(home, "get", "-r", "docs", "--at", "latest", "-o", tmp_path / "out")

@@ -12,7 +12,7 @@ from capsa import Client
 from capsa.core.files.caps import parse_cap
 from capsa.faces.cli.exits import Exit
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import BEFORE_PACKS, COMMITS, FIRST, TODAY, released, until
 from tests.releases.homes import tree
 from tests.releases.test_homes import segments
 from tests.releases.test_together import Network, make_file, same
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.full
 FILES = 60
 
 
-@pytest.fixture(scope="module", params=COMMITS)
+@pytest.fixture(scope="module", params=BEFORE_PACKS)
 def old(request, tmp_path_factory):
     return released(request.param, tmp_path_factory.mktemp("released"))
 
@@ -195,9 +195,32 @@ def test_an_old_member_asks_for_an_update_to_read_packed_files_in_a_published_fo
         assert_refuses(network, "ben", "get", "-r", "@Ann/docs")
 
 
-def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path):
+@pytest.mark.parametrize("release", [one for one in COMMITS if one not in BEFORE_PACKS])
+@pytest.mark.parametrize(("writer", "reader"), [("ann", "desktop"), ("desktop", "ann")])
+def test_a_release_with_packs_is_not_waited_for_and_each_restores_what_the_other_compacted(
+    tmp_path, release, writer, reader
+):
+    with anns_network(tmp_path) as network:
+        assert recover(network, "desktop", released(release, tmp_path / "released")).code == Exit.DONE
+        network.up("desktop")
+        network.meet()
+        assert not waits_for(network)
+        docs = make_texts(tmp_path / "docs")
+        network.ask(writer, "backup", docs)
+        (docs / "book").unlink()
+        network.ask(writer, "rm", "--from-snapshots", "docs/book")
+        assert network.ask(writer, "compact")["moved"]
+        for name in (writer, reader):
+            network.ask(name, "bin", "empty")
+        network.stop(writer)
+        network.ask(reader, "restore", "docs", "-o", tmp_path / "back")
+        assert tree(tmp_path / "back" / "docs") == tree(docs)
+
+
+@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
+def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path, release):
     """Holders of the first release repair no other node's blocks."""
-    old = released("0.2.0", tmp_path / "released")
+    old = released(release, tmp_path / "released")
     with anns_network(tmp_path) as network:
         network.join("ben", old, host="ann")
         configure(network, "ben", 'repair_after = "5s"')

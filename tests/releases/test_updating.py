@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from tests.releases.capsas import FIRST, TODAY, released, until
+from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
 from tests.releases.test_together import Network, mixed_network
 
 
@@ -33,9 +33,10 @@ def test_status_names_the_nodes_of_the_first_release_until_they_are_updated(tmp_
 
 
 @pytest.mark.big
-def test_a_node_goes_on_backing_up_between_an_upgrade_and_its_restart(tmp_path):
+@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
+def test_a_node_goes_on_backing_up_between_an_upgrade_and_its_restart(tmp_path, release):
     home, photos, code = tmp_path / "ann", tmp_path / "photos", tmp_path / "installed" / "src" / "capsa"
-    installed = released("0.2.0", tmp_path / "installed")
+    installed = released(release, tmp_path / "installed")
     installed.ask(home, "init", "--copies", "0", "--no-passphrase")
     (home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{photos}"\nevery = "1min"\n')
     photos.mkdir()

@@ -37,11 +37,11 @@ _numbers = count()
 
 
 class Program:
-    """A new key of a home, and clients that use it."""
+    """A new key of a home, or an existing `key`, and clients that use it."""
 
-    def __init__(self, home, url, *options):
+    def __init__(self, home, url, *options, key=None):
         self.home, self.url = home, url
-        self.key = run_well(home, "access", "add", f"key {next(_numbers)}", *options).last
+        self.key = key or run_well(home, "access", "add", f"key {next(_numbers)}", *options).last
         self.s3 = self.client()
 
     def client(self, verify=None, **config):
