@@ -24,7 +24,7 @@ analysis = Analysis(
     binaries=libraries,
     datas=[(source, place) for source, place in data if not source.endswith((".py", ".pyi", ".pyc"))],
     hiddenimports=[*modules, *collect_submodules("encodings")],
-    excludes=["readline", "setuptools", "pkg_resources", "tkinter"],  # readline is under the GPL
+    excludes=["pillow_heif", "readline", "setuptools", "pkg_resources", "tkinter"],  # the first two are under the GPL
 )
 program = EXE(PYZ(analysis.pure), analysis.scripts, exclude_binaries=True, name="capsa")
 COLLECT(program, analysis.binaries, analysis.datas, name="capsa")

@@ -16,13 +16,15 @@ from urllib.parse import unquote, urlsplit
 DEBIAN_PROGRAM: Final = "/usr/lib/capsa/capsa"
 _CONTAINER: Final = "container"
 """What `packages/container/Containerfile` records as the installer."""
-_EXTRAS: Final = ("cloud", "dav", "fsspec", "fuse", "grpc", "iroh", "keychain", "lan", "s3", "ws")
+_EXTRAS: Final = ("cloud", "dav", "fsspec", "fuse", "grpc", "heic", "iroh", "keychain", "lan", "s3", "ws")
 _REQUIREMENT: Final = re.compile(r"""(([\w.-]+)[^;]*?) *; *extra *== *["'](\w+)["']""")
 
 
 def how_to_add(extra: str) -> str:
     """Return a sentence that says how to install the packages of an extra, such as `ws`, for this capsa."""
     if getattr(sys, "frozen", False):  # it has all extras that it can use
+        if extra == "heic":
+            return "This package leaves it out, because it is under the GPL. Install capsa with pip to add it."
         if sys.executable == DEBIAN_PROGRAM:
             return "It is part of the Debian package: install that again."
         return "It is part of the single file: delete ~/.local/lib/capsa, and the file unpacks itself again."

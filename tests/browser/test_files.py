@@ -10,8 +10,10 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from playwright.sync_api import Page, Route, expect
 
+import capsa
 from tests.browser.conftest import PHONE, check_accessible
 from tests.faces.http.conftest import Site
+from tests.photos import quarters, saved
 
 pytestmark = pytest.mark.big
 OpenPage = Callable[..., Page]
@@ -194,3 +196,15 @@ def test_the_words_for_a_file_of_another_device_fit_their_column(site: Site, ope
     cell = open_page("#/files/").locator(".space .copies").first
     fill = "cell => { cell.textContent = 'from another computer'; return cell.scrollWidth - cell.clientWidth; }"
     assert cell.evaluate(fill) == 0
+
+
+def test_the_browser_decodes_photos_that_the_node_must_not(site, open_page):
+    """The TIFF is a JPEG by its content: it stands for a format that some browsers can decode."""
+    with capsa.Client(site.home) as client:
+        cap = client.write("shared.txt", saved(quarters((2000, 1000)))).cap
+        for name in ("a.jpg", "b.tif"):
+            assert site.call("POST", "/copies", {"source": cap, "to": f"kept/{name}"}).status == 200
+    page = open_page("#/files/kept%2F")
+    expect(page.locator(".tiles img:visible")).to_have_js_property("naturalWidth", 2000)
+    page.get_by_role("row", name="b.tif").press("Enter")
+    expect(page.get_by_role("img", name="b.tif")).to_have_js_property("naturalWidth", 2000)

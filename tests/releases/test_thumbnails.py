@@ -37,6 +37,13 @@ def test_released_computers_go_on_beside_one_that_stores_thumbnails(tmp_path, re
             assert desktop.update_thumbnails() == 0, "publishing made it"
             assert colour_of(desktop.thumbnail("Rome/blue.jpg")) == "blue"
         if release != FIRST:
+            (green := tmp_path / "green.jpg").write_bytes(photo("lime"))
+            network.put("ben", green, "--as", "Oslo/green.jpg")
+            network.ask("ben", "publish", "Oslo", "--yes")
+            with capsa.Client(tmp_path / "desktop") as desktop:
+                desktop.save_album("@Ben/Oslo", "Oslo")
+            keys = {"Oslo/green.jpg", "Rome/blue.jpg", "Rome/red.jpg", "red.jpg"}
+            until(partial(network.lists, "ann", keys), "Ann to list the copy, but not its foreign mark")
             network.ask("ann", "verify")
             assert not old.run(tmp_path / "ann", "find", "thumbnails", "--all").documents
             assert network.ask("ben", "find", "red", "--prefix", "@")["key"] == f"{album}/red.jpg"

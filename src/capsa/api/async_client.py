@@ -486,6 +486,7 @@ class AsyncClient(OpenHome):
         """Return a small WebP picture of a photo, or a `large` one of 1,600 pixels; `NotFoundError` if it has none.
 
         Missing ones are made one at a time. If a call is `abandoned` when its turn comes, `BusyError` is raised.
+        Another member's photo is never decoded: it has only the small picture that this member made.
         """
         refuse_caps(key)
         connection = await self._for(key, at, version)

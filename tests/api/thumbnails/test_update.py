@@ -10,8 +10,10 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.api import AsyncClient, NewFile
+from capsa.api.files import album_copy
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.schedule.run import run_once
+from capsa.api.thumbnails import policy
 from capsa.api.thumbnails.renderer import Renderer
 from capsa.api.thumbnails.update import update_thumbnails
 from capsa.client.catalog.recorder import Recorder
@@ -24,6 +26,7 @@ from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.core.thumbnails.references import attach
 from capsa.errors import BusyError, NoSpaceError, NotFoundError, UnreachableError
 from tests.api.household import household
+from tests.api.thumbnails.test_renderer import HEIC
 from tests.photos import colour_of, photo
 
 pytestmark = pytest.mark.steady
@@ -217,7 +220,8 @@ async def test_an_album_that_lies_changes_no_other_picture(house, ann, monkeypat
     digest = blake3(photo("lime")).digest()
     monkeypatch.setattr(publisher, "attach", lambda entry, _: attach(replace(entry, digest=digest), page))
     await ann.publish("Rome")
-    assert colour_of(await bob.thumbnail("@ann/Rome/a.jpg")) == "red"
+    with pytest.raises(NotFoundError):
+        await bob.thumbnail("@ann/Rome/a.jpg")
     assert colour_of(await bob.thumbnail("own.jpg")) == "lime"
 
 
@@ -244,3 +248,65 @@ async def test_all_of_a_large_album_gets_thumbnails_that_come_later(house, ann, 
         await writer.update_thumbnails()
     assert colour_of(await (await house.client("bob")).thumbnail("@ann/Rome/500.jpg")) == "red"
     assert len(originals) == 2
+
+
+async def assert_not_decoded(client, key, **which):
+    for large in (False, True):
+        with pytest.raises(NotFoundError) as caught:
+            await client.thumbnail(key, large=large, **which)
+        assert "other members" in caught.value.hint
+
+
+@pytest.mark.parametrize("streamed", [False, True])
+async def test_no_photo_of_another_member_is_decoded_nor_any_copy_of_it(house, ann, originals, monkeypatch, streamed):
+    if streamed:
+        monkeypatch.setattr(album_copy, "_SIZE_TOGETHER", 10)
+    bob = await house.client("bob")
+    await bob.write_several([NewFile("Oslo/a.jpg", photo("lime")), NewFile("Oslo/b.txt", photo("black"))])
+    await bob.publish("Oslo")
+    await assert_not_decoded(ann, "@bob/Oslo/a.jpg")
+    await ann.save_album("@bob/Oslo", "saved")
+    await ann.move("saved/b.txt", "renamed.jpg")
+    await ann.write("again.jpg", await ann.read("saved/a.jpg"))
+    await ann.publish("saved")
+    await ann.snapshot("saved")
+    await ann.update_thumbnails()
+    for key in ("saved/a.jpg", "renamed.jpg", "again.jpg", "@ann/saved/a.jpg"):
+        await assert_not_decoded(ann, key)
+    await assert_not_decoded(ann, "saved/a.jpg", at="latest")
+    assert originals == ["Rome/a.jpg", "private/b.jpg"]
+    assert (await ann.browse()).folders == ("Rome/", "private/", "saved/")
+
+
+async def test_a_saved_photo_keeps_the_members_thumbnail_after_the_album_and_the_computer_are_gone(house, originals):
+    bob = await house.client("bob")
+    await bob.write("Oslo/a.jpg", photo("lime"))
+    await bob.update_thumbnails()
+    await bob.publish("Oslo")
+    async with AsyncClient(house.network.root / "ann") as ann:
+        await ann.save_album("@bob/Oslo", "saved")
+        assert colour_of(await ann.thumbnail("saved/a.jpg")) == "lime"
+        await ann.update_thumbnails()
+        await bob.unpublish("Oslo")
+        await bob.remove("Oslo", recursive=True)
+        await bob.update_thumbnails()
+        await bob.empty_trash()
+    await house.lose("ann")
+    await house.recover("new")
+    new = await house.client("new")
+    assert colour_of(await new.thumbnail("saved/a.jpg")) == "lime"
+    with pytest.raises(NotFoundError):
+        await new.thumbnail("saved/a.jpg", large=True)
+    assert originals == ["Oslo/a.jpg"]
+
+
+async def test_heic_photos_get_their_thumbnails_once_the_extra_is_installed(ann, originals, monkeypatch):
+    await ann.write("phone.heic", HEIC)
+    with monkeypatch.context() as patch:
+        patch.setattr(policy, "find_spec", lambda name: None)
+        await ann.update_thumbnails()
+        with pytest.raises(NotFoundError) as caught:
+            await ann.thumbnail("phone.heic")
+    assert "extra 'heic'" in caught.value.hint and "phone.heic" not in originals
+    assert await ann.update_thumbnails() == 1
+    assert await ann.thumbnail("phone.heic")

@@ -12,7 +12,16 @@ from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import encode
 from capsa.core.files.caps import Cap
 from capsa.core.thumbnails.pictures import open_thumbnail, seal_thumbnail
-from capsa.core.thumbnails.references import Pointer, attach, attached_to, index_entry, read_pointer, write_pointer
+from capsa.core.thumbnails.references import (
+    Pointer,
+    attach,
+    attached_to,
+    foreign_thumbnail,
+    index_entry,
+    read_pointer,
+    write_foreign,
+    write_pointer,
+)
 from capsa.errors import FormatError
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "thumbnails.json").read_text())
@@ -34,6 +43,13 @@ def test_a_thumbnail_and_what_names_it_are_frozen():
     listed = attach(PHOTO, cap)
     assert (attributes_of(listed), attached_to(listed)) == (BYTES["attached"], cap)
     assert (read_attributes(listed), labels_of(listed)) == (None, NO_LABELS)
+
+
+def test_a_foreign_mark_is_frozen():
+    assert encode(write_foreign(PHOTO.digest, PHOTO.cap, PHOTO.dot, 9)) == BYTES["foreign"]
+    assert foreign_thumbnail(read_entry(BYTES["foreign"])) == PHOTO.cap
+    assert foreign_thumbnail(write_foreign(PHOTO.digest, None, PHOTO.dot, 9)) is None
+    assert foreign_thumbnail(read_entry(BYTES["pointer"])) is None
 
 
 def test_a_pointer_is_frozen_and_grows():

@@ -1,12 +1,17 @@
-"""Store what another member publishes among the owner's own files, encrypted anew, so that it outlives the album."""
+"""Store what another member publishes among the owner's own files, encrypted anew, so that it outlives the album.
+
+The content of such copies, and of copies of shared files, is marked as foreign: it is never decoded as an image.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from contextlib import aclosing
 from itertools import count
 from pathlib import PurePosixPath
 from typing import Final
+
+from blake3 import blake3
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutOptions, write, write_several
@@ -16,12 +21,15 @@ from capsa.api.results import FailedFile
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.puts.jobs import ignore_progress
+from capsa.client.thumbnails.foreign import mark_foreign
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import Cap
 from capsa.core.files.names import check_new_key, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.times import moment
+from capsa.core.thumbnails.references import attached_to
 from capsa.errors import CapsaError, IntegrityError, UsageError
 
 _FILES_TOGETHER: Final = 256
@@ -47,11 +55,22 @@ async def save_published(connection: HomeConnection, source: str, target: str) -
             if key := await _free_key(own, target + version.key[len(source) :], version, missing):
                 missing[key] = version
         for some in batched(missing.items(), size_max=_SIZE_TOGETHER, size=lambda pair: pair[1].size):
-            errors = [*errors, *await _copy(connection, some)][:1]
+            errors = [*errors, *await _copy(connection, some, is_foreign=not album.is_own)][:1]
         saved += len(versions)
     if errors or not saved:
         raise errors[0] if errors else nothing_under(source)
     return saved
+
+
+async def as_foreign(
+    connection: HomeConnection, pieces: AsyncIterable[bytes], thumbnail: Cap | None = None
+) -> AsyncIterator[bytes]:
+    """Pass another member's file on to a put, and mark it as foreign before the put can record it."""
+    digest = blake3()
+    async for piece in pieces:
+        digest.update(piece)
+        yield piece
+    await mark_foreign(connection.files().recorder, {digest.digest(): thumbnail})
 
 
 async def _free_key(own: Contents, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]) -> str | None:
@@ -64,9 +83,12 @@ async def _free_key(own: Contents, wanted: str, version: VersionEntry, planned: 
     return key
 
 
-async def _copy(connection: HomeConnection, files: Sequence[tuple[str, VersionEntry]]) -> list[CapsaError]:
+async def _copy(
+    connection: HomeConnection, files: Sequence[tuple[str, VersionEntry]], *, is_foreign: bool
+) -> list[CapsaError]:
     reader = connection.reader(listed=True, workers=connection.file_workers)
     small, errors = list[NewFile](), list[CapsaError]()
+    thumbnails: dict[bytes, Cap | None] = {}
     for key, version in files:
         try:
             root, modified = await reader.open(version.cap), moment(version.mtime_ns / 1e9)
@@ -74,12 +96,17 @@ async def _copy(connection: HomeConnection, files: Sequence[tuple[str, VersionEn
                 raise IntegrityError(f"{version.key} is not the file that its album lists.", "Tell that member.")
             async with AsyncStoredFile(reader, root, connection.room) as file:
                 if root.size <= _SIZE_TOGETHER:
-                    small.append(NewFile(key, await file.read(), modified))
+                    small.append(NewFile(key, data := await file.read(), modified))
+                    thumbnails[blake3(data).digest()] = attached_to(version)
                     continue
                 async with aclosing(file.pieces(range(root.size), _PIECE_SIZE)) as pieces:
-                    content = (bytes(piece) async for piece in pieces)
+                    content: AsyncIterable[bytes] = (bytes(piece) async for piece in pieces)
+                    if is_foreign:
+                        content = as_foreign(connection, content, attached_to(version))
                     await write(connection, key, content, PutOptions(), ignore_progress, modified)
         except (IntegrityError, UsageError) as error:
             errors.append(error)
+    if is_foreign and small:
+        await mark_foreign(connection.files().recorder, thumbnails)
     stored = await write_several(connection, small, PutOptions()) if small else []
     return errors + [one.error for one in stored if isinstance(one, FailedFile)]

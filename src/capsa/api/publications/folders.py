@@ -9,7 +9,6 @@ from msgspec.structs import asdict
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
-from capsa.client.catalog.contents import Contents
 from capsa.client.members import read_roster
 from capsa.client.publications.publisher import Publisher, read_publications
 from capsa.client.publications.reader import (
@@ -139,7 +138,7 @@ async def list_folders(connection: HomeConnection, path: str) -> list[PublishedF
     ]
 
 
-async def open_published(connection: HomeConnection, path: str) -> Contents:
+async def open_published(connection: HomeConnection, path: str) -> OthersContents:
     """Return the files of the published folder that a path such as `@Ann/films/sea.mkv` leads into.
 
     Raises `NotFoundError` if there is none, and `UsageError` if two members have this name.
@@ -147,8 +146,10 @@ async def open_published(connection: HomeConnection, path: str) -> Contents:
     members, publishers = await _read(connection, _NAMES_SECONDS)
     found = find_folder(path, publishers, members)
     if (last := connection.catalog.album) is None or last[0] != found:
-        contents = OthersContents(connection.link, found.folder.listing, found.folder.key, found.path)
+        is_own = found.member.owner == connection.home.owner
+        contents = OthersContents(connection.link, found.folder.listing, found.folder.key, found.path, is_own=is_own)
         last = connection.catalog.album = found, contents
+    assert isinstance(last[1], OthersContents)
     return last[1]
 
 

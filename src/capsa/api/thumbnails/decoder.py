@@ -98,10 +98,10 @@ def _prepare() -> None:
         from PIL import AvifImagePlugin
 
         AvifImagePlugin.DEFAULT_MAX_THREADS = 1
-    with suppress(ImportError):
-        import pi_heif
+    with suppress(ImportError):  # the extra `heic`
+        import pillow_heif
 
-        pi_heif.register_heif_opener(decode_threads=1, depth_images=False, aux_images=False)
+        pillow_heif.register_heif_opener(decode_threads=1, depth_images=False, aux_images=False)
     os.nice(_NICENESS)
     sys.dont_write_bytecode = True
     for kind, most in ((resource.RLIMIT_AS, _MEMORY_MAX), (resource.RLIMIT_CORE, 0), (resource.RLIMIT_FSIZE, 0)):

@@ -38,8 +38,6 @@ class Renderer:
         """Return a picture of a stored photo, as `render`; also raises what reading that does."""
         reader = connection.reader(listed=True, workers=connection.file_workers)
         root = await reader.open(photo.cap)
-        if root.size != photo.size:  # an album may say anything
-            return b""
         file = AsyncStoredFile(reader, root, connection.room)
         async with aclosing(file.pieces(range(root.size), _PIECE_SIZE)) as pieces:
             return await self.render(pieces, root.size, large=large)

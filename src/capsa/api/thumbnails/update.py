@@ -15,13 +15,17 @@ from capsa.api.home.settings import settings_or_defaults
 from capsa.api.publications.folders import list_published
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.api.thumbnails.cache import ThumbnailCache
+from capsa.api.thumbnails.policy import has_heic_decoder, refusal_to_decode
 from capsa.api.thumbnails.renderer import Renderer
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.thumbnails.writer import IndexWriter
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import Cap
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule
-from capsa.errors import BusyError, IntegrityError, LostConnectionError, NoSpaceError, UnreachableError
+from capsa.core.thumbnails.pictures import open_thumbnail
+from capsa.errors import BusyError, IntegrityError, LostConnectionError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.runtime import Lane, loop_time
 
 LOCK: Final = "thumbnails"
@@ -46,9 +50,11 @@ async def update_thumbnails(
     home = connection.home
     async with snapshots_turn(home.root, LOCK):
         devices = [node for node, owner in (await connection.roster()).nodes.items() if owner == home.owner]
-        writer = IndexWriter(connection.files().recorder, HomeNotes(home.root), devices)
-        update = _Update(connection, writer, prefix, loop_time() + seconds)
-        photos = await writer.compare()
+        recorder = connection.files().recorder
+        writer = IndexWriter(recorder, HomeNotes(home.root), devices, decodes_heic=has_heic_decoder())
+        catalog = await recorder.contents()
+        update = _Update(connection, catalog, writer, prefix, loop_time() + seconds)
+        photos = await writer.compare(catalog)
         if count := sum(one.key.startswith(prefix) for one in photos):
             begin(count)
         try:
@@ -63,8 +69,11 @@ async def update_thumbnails(
 
 
 class _Update:
-    def __init__(self, connection: HomeConnection, writer: IndexWriter, prefix: str, deadline: float) -> None:
+    def __init__(
+        self, connection: HomeConnection, catalog: CurrentContents, writer: IndexWriter, prefix: str, deadline: float
+    ) -> None:
         self._connection = connection
+        self._catalog = catalog
         self._writer = writer
         self._prefix = prefix
         self._deadline = deadline
@@ -90,6 +99,8 @@ class _Update:
     async def _picture(self, photo: VersionEntry) -> bytes | None:
         if photo.key.startswith(self._prefix) and loop_time() < self._deadline:
             try:
+                if refusal := await refusal_to_decode(self._catalog, photo, self._catalog):
+                    return await self._adopt(refusal.thumbnail) if refusal.thumbnail else None
                 return await self._take(photo)
             except LostConnectionError:
                 raise
@@ -101,6 +112,12 @@ class _Update:
             except (IntegrityError, UnreachableError):
                 pass
         self.is_complete = False
+        return None
+
+    async def _adopt(self, thumbnail: Cap) -> bytes | None:
+        """Fetch another member's thumbnail; None if it is gone or invalid. Raises `UnreachableError`."""
+        with suppress(IntegrityError, NotFoundError):
+            return open_thumbnail(thumbnail.key, await self._connection.link.fetch(thumbnail.root))
         return None
 
     async def _take(self, photo: VersionEntry) -> bytes:

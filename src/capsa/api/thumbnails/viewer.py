@@ -7,9 +7,10 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeAlias
 
-from capsa.api.catalog.lookup import find_version
+from capsa.api.catalog.lookup import find_version, view_now
 from capsa.api.home.connection import HomeConnection
 from capsa.api.thumbnails.cache import ThumbnailCache
+from capsa.api.thumbnails.policy import refusal_to_decode
 from capsa.api.thumbnails.renderer import Renderer
 from capsa.client.thumbnails.index import fetch_thumbnail, find_thumbnails, open_indexes
 from capsa.core.catalog.entries import VersionEntry
@@ -42,13 +43,21 @@ class Viewer:
         self, connection: HomeConnection, key: str, version: str | None, *, large: bool, abandoned: Abandoned
     ) -> bytes:
         """Return a WebP picture; `NotFoundError` if none can be made. Raises as reading the photo does."""
-        photo = await find_version(connection, spellings(key), version)
-        if is_photo(photo):
-            cap = None if large else attached_to(photo) or await self._find(connection, photo)
-            stored = None if cap is None else await fetch_thumbnail(connection.link, cap)
-            if picture := stored or await self._make(connection, photo, large=large, abandoned=abandoned):
+        showing = await view_now(connection, spellings(key))
+        photo = await find_version(showing, spellings(key), version)
+        if not is_photo(photo):
+            raise _no_picture(photo)
+        cap = None if large else attached_to(photo) or await self._find(connection, photo)
+        if cap and (picture := await fetch_thumbnail(connection.link, cap)):
+            return picture
+        if refusal := await refusal_to_decode(await connection.contents(), photo, await showing.shown()):
+            cap = None if large else refusal.thumbnail
+            if cap and (picture := await fetch_thumbnail(connection.link, cap)):
                 return picture
-        raise NotFoundError(f"No picture can be made of {photo.key}.", "Download the file to open it.")
+            raise _no_picture(photo, refusal.hint)
+        if picture := await self._make(connection, photo, large=large, abandoned=abandoned):
+            return picture
+        raise _no_picture(photo)
 
     async def _find(self, connection: HomeConnection, photo: VersionEntry) -> Cap | None:
         catalog = await connection.contents()
@@ -78,3 +87,7 @@ class Viewer:
                 if not large:
                     await connection.workers.run(Lane.DISK, cache.write, photo, picture)
         return picture
+
+
+def _no_picture(photo: VersionEntry, hint: str = "Download the file to open it.") -> NotFoundError:
+    return NotFoundError(f"No picture can be made of {photo.key}.", hint)

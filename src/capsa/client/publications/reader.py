@@ -103,10 +103,12 @@ def find_folder(asked: str, publishers: Iterable[PublishingMember], members: Map
 class OthersContents(Contents):
     """The files of another member's folder, under keys that begin with a `path` in place of the folder's own key."""
 
-    def __init__(self, link: HomeLink, listing: PageRef | None, key: str, path: str) -> None:
+    def __init__(self, link: HomeLink, listing: PageRef | None, key: str, path: str, *, is_own: bool = False) -> None:
         super().__init__(link, {LISTING: listing})
         self._key = key
         self.path = path
+        self.is_own = is_own
+        """Whether this is a folder that the reader's own owner publishes."""
 
     def _opened(self, page: Page) -> Page:
         """Return a page with the paths as keys: their order stays the same."""

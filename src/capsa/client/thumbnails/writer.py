@@ -13,6 +13,7 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.snapshots.listings import Notes, claims_in, find_changed, new_claim_in, note_name, store_written
 from capsa.client.thumbnails.index import fetch_thumbnail, if_readable, open_indexes
@@ -30,8 +31,12 @@ from capsa.errors import IntegrityError, NotFoundError
 class IndexWriter:
     """One update of the index: `compare`, then `reuse` or `add`, then `finish`. The caller excludes all others."""
 
-    def __init__(self, recorder: Recorder, notes: Notes, devices: Collection[NodeId]) -> None:
-        """Prepare it for an owner who has these `devices`, without the revoked ones."""
+    def __init__(self, recorder: Recorder, notes: Notes, devices: Collection[NodeId], *, decodes_heic: bool) -> None:
+        """Prepare it for an owner who has these `devices`, without the revoked ones.
+
+        When `decodes_heic` changes, all photos are compared again, so that those skipped before get their thumbnails.
+        """
+        self._decoders = b"heic" if decodes_heic else b""
         self._recorder = recorder
         self._notes = notes
         self._note = note_name(recorder, "thumbnails")
@@ -48,9 +53,8 @@ class IndexWriter:
         self._entries: dict[str, VersionEntry] = {}
         self._blocks: dict[bytes, NewPage] = {}
 
-    async def compare(self) -> list[VersionEntry]:
+    async def compare(self, catalog: CurrentContents) -> list[VersionEntry]:
         """Return the photos that lack a thumbnail, in order; `IncompleteError` if the catalog has gaps."""
-        catalog = await self._recorder.contents()
         catalog.check_whole("Thumbnails stay as they are")
         self._roots = (await open_indexes(self._recorder.link, catalog)).roots
         try:
@@ -152,7 +156,7 @@ class IndexWriter:
     def _state(self) -> bytes:
         """Return a hash of what a comparison depends on, besides the catalog."""
         root = self._roots.get(self._device)
-        return blake3(b"".join([root.id if root else b"", *sorted(self._others)])).digest()
+        return blake3(b"".join([root.id if root else b"", *sorted(self._others), self._decoders])).digest()
 
     def _index(self, device: NodeId) -> Contents:
         return Contents(self._recorder.link, {device: self._roots.get(device)})

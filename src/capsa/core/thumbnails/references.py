@@ -1,6 +1,7 @@
 """How thumbnails are found: the catalog points to each device's index, and an album names them beside its photos.
 
-Both are notes (`capsa.core.catalog.notes`), which every release keeps, and none lists or counts.
+The catalog also marks *foreign* content, which was copied from another member and must never reach a decoder. All three
+are notes (`capsa.core.catalog.notes`), which every release keeps, and none lists or counts.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ from capsa.errors import FormatError
 
 POINTERS: Final = ".capsa-thumbnails/"
 _MARK: Final = b"thmb"
+_FOREIGN: Final = ".capsa-foreign/"
+_FOREIGN_MARK: Final = b"frgn"
 _LAMPORT_MAX: Final = 2**63 - 1
 _DOT: Final = Dot(NodeId(bytes(ID_SIZE)), 1, 0)
 
@@ -60,13 +63,36 @@ def index_entry(photo: VersionEntry, thumbnail: Cap, claim: ClaimId) -> VersionE
 
 def attach(version: VersionEntry, thumbnail: Cap | None) -> VersionEntry:
     """Return a version as members see it: with its thumbnail, and without owners and extended attributes."""
-    return describe(version, b"" if thumbnail is None else encode(_Attached(thumbnail.root, thumbnail.key)))
+    return describe(version, _encode_cap(thumbnail))
 
 
 def attached_to(version: VersionEntry) -> Cap | None:
     """Return the cap that an album gives for the thumbnail of a version."""
+    return _decode_cap(attributes_of(version))
+
+
+def foreign_key(digest: bytes) -> str:
+    """Return the key of the notes that mark content with this digest as foreign, under whatever name it is stored."""
+    return _FOREIGN + digest.hex()
+
+
+def write_foreign(digest: bytes, thumbnail: Cap | None, dot: Dot, lamport: int) -> RemovalEntry:
+    """Return the note that marks content as foreign, with the thumbnail that the other member made of it."""
+    return make_note(foreign_key(digest), _FOREIGN_MARK, _encode_cap(thumbnail), dot, lamport)
+
+
+def foreign_thumbnail(note: RemovalEntry) -> Cap | None:
+    """Return the cap of the thumbnail in a note of `write_foreign`, if it has one that can be read."""
+    return _decode_cap(data_in(note, _FOREIGN_MARK) or b"")
+
+
+def _encode_cap(thumbnail: Cap | None) -> bytes:
+    return b"" if thumbnail is None else encode(_Attached(thumbnail.root, thumbnail.key))
+
+
+def _decode_cap(data: bytes) -> Cap | None:
     try:
-        found = decode(_Attached, attributes_of(version), size_max=ATTRIBUTES_SIZE_MAX, grows=True)
+        found = decode(_Attached, data, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
         return Cap(found.root, found.key)
     except FormatError:
         return None

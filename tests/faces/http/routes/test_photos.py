@@ -22,9 +22,19 @@ def test_an_album_is_published_saved_and_ended_though_a_route_has_its_name(site,
     assert site.file("GET", file["key"]).body == photo("red")
     assert colour_of(site.call("GET", f"/thumbnails/{file['key']}?version={file['version']}").body) == "red"
     assert site.call("POST", "/albums/save", {"source": album["path"], "to": "copy"}).json == {"files": 1}
+    assert site.call("GET", "/thumbnails/copy/a.jpg?large=true").status == 200, "the album is the owner's own"
+    assert site.call("POST", "/copies", {"source": file["key"], "to": "unmarked.jpg"}).status == 404
     assert site.call("POST", "/albums", {"key": "copy", "name": name}).status == 409
     assert site.call("GET", "/albums/search?text=jpg").json["files"] == []
     assert [site.call("DELETE", f"/albums/{name}").status for _ in range(2)] == [204, 404]
+
+
+def test_the_copy_of_a_shared_photo_is_not_decoded(site):
+    with capsa.Client(site.home) as client:
+        cap = client.write("shared.jpg", photo("black")).cap
+    assert site.call("POST", "/copies", {"source": cap, "to": "kept.jpg"}).status == 200
+    assert site.file("GET", "kept.jpg").body == photo("black")
+    assert site.call("GET", "/thumbnails/kept.jpg?large=true").status == 404
 
 
 def test_browsers_keep_only_the_picture_of_a_fixed_version(site):

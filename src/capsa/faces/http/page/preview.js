@@ -8,19 +8,23 @@ import { thumbUrl } from "./thumbs.js";
 import { count, size } from "./words.js";
 
 const TEXT_MAX = 512 * 1024;
-const FOREIGN = /^image\/(hei[cf]|tiff)/; // the node draws these for browsers
+const CONVERTED = /^image\/(hei[cf]|tiff)/; // few browsers decode these, so the node converts the owner's own
 const TEXTS = /^(text\/|application\/(json|xml|javascript|x-sh|x-python|toml|yaml|x-yaml|sql|x-tex))|\+(xml|json)$/;
 
 // Return an element with it, for a file of this `type` and `size` at `url`.
 export function preview(entry, url) {
   const { name, type, size: bytes } = entry;
   const none = (text) => h("div", { class: "none" }, icon("file"), h("p", {}, text), h("a", { class: "button primary", href: `${url}${url.includes("?") ? "&" : "?"}download=true`, download: name }, icon("download"), "Download"));
-  const failing = (element) => {
-    element.addEventListener("error", () => element.replaceWith(none("This browser cannot show this file.")), { once: true });
+  const failing = (element, ...fallbacks) => {
+    element.addEventListener("error", () => {
+      if (fallbacks.length) element.src = fallbacks.shift();
+      else element.replaceWith(none("This browser cannot show this file."));
+    });
     return element;
   };
   if (bytes === 0) return h("p", { class: "none" }, "This file is empty.");
-  if (type.startsWith("image/")) return failing(h("img", { src: entry.key && FOREIGN.test(type) ? thumbUrl(entry, { large: true }) : url, alt: name }));
+  if (entry.key && CONVERTED.test(type)) return failing(h("img", { src: thumbUrl(entry, { large: true }), alt: name }), url, thumbUrl(entry));
+  if (type.startsWith("image/")) return failing(h("img", { src: url, alt: name }));
   if (type.startsWith("video/")) return failing(h("video", { src: url, controls: true, autoplay: true, playsinline: true, "aria-label": name }));
   if (type.startsWith("audio/")) return h("div", { class: "none" }, icon("sound"), failing(h("audio", { src: url, controls: true, autoplay: true, "aria-label": name })));
   if (type === "application/pdf") return h("iframe", { src: url, title: name });

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from starlette.responses import Response
 
 from capsa.api.desktop.archives import find_archive
+from capsa.api.files.album_copy import as_foreign
 from capsa.api.results import StoredFile
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import check_new_key
@@ -140,7 +141,8 @@ async def copy(call: Call, body: CopyFile) -> StoredFile:
         )
         return copied
     async with await call.client.open(body.source, version=body.version) as file:
-        return await call.client.write(body.to, pieces(), expected=expected, new_version=True, wait=False)
+        content = as_foreign(await call.connection(), pieces())
+        return await call.client.write(body.to, content, expected=expected, new_version=True, wait=False)
 
 
 def _shared(call: Call) -> SharedFiles:

@@ -1,0 +1,48 @@
+"""Record which content was copied from other members, so that none of the owner's computers decodes it.
+
+The mark is tied to the digest of the content. It therefore survives moves, copies, and a restore followed by a backup.
+Files of every type are marked, because renaming a file can turn it into a photo.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.core.catalog.entries import RemovalEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import UnionCursor
+from capsa.core.files.caps import Cap
+from capsa.core.thumbnails.references import foreign_key, foreign_thumbnail, write_foreign
+
+
+class Foreign(Struct, frozen=True):
+    """The mark on content that came from another member."""
+
+    thumbnail: Cap | None
+    """The thumbnail that this member made. The owner has no claim on it, so it may be gone."""
+
+
+async def find_foreign(catalog: Contents, digest: bytes) -> Foreign | None:
+    """Return the mark on the content with this digest; None if it has none."""
+    cursor = UnionCursor(catalog.roots.values(), KeyRange.under(foreign_key(digest)))
+    if (found := await catalog.drive(cursor.next_entries())) is None:
+        return None
+    notes = sorted((one for one in found[1] if isinstance(one, RemovalEntry)), key=lambda one: -one.lamport)
+    return Foreign(next(filter(None, map(foreign_thumbnail, notes)), None))
+
+
+async def mark_foreign(recorder: Recorder, thumbnails: Mapping[bytes, Cap | None]) -> None:
+    """Mark content by its digests, before it is stored. Compute these from the bytes: a member can state any digest."""
+
+    async def record(transaction: CatalogTransaction) -> None:
+        notes = [
+            write_foreign(digest, thumbnail, transaction.dot(index), transaction.lamport)
+            for index, (digest, thumbnail) in enumerate(thumbnails.items())
+        ]
+        await transaction.publish(notes)
+
+    await recorder.transact(record)
