@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import logging
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.publications.folders import renew_publications
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.copies.offload import ask_room
 from capsa.client.members import ask_forms
 from capsa.client.packs.compactor import Compactor
+from capsa.client.packs.conflicts import resolve_conflicts
 from capsa.client.packs.survey import Rules, Survey
 from capsa.client.publications.publisher import read_publications
 from capsa.client.puts.jobs import Progress, ignore_progress
@@ -22,6 +27,7 @@ from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.publications import combine
+from capsa.errors import IncompleteError
 
 _MOVED_MAX: Final = 256 * 1024 * 1024
 _PIECES_MAX: Final = 40_000
@@ -35,6 +41,8 @@ _CLAIM_SIZE: Final = 150
 _FREED_MIN: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 7 * 86400
 _NOTE: Final = "compacted"
+INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
+_log = logging.getLogger(__name__)
 
 
 class Compaction(Struct, frozen=True):
@@ -51,6 +59,8 @@ class Compaction(Struct, frozen=True):
     moved: int = 0
     freed: int = 0
     pinned: int = 0
+    invalid_caps: tuple[str, ...] = ()
+    """Files that were shared while another computer compacted them, and whose old packs could not be claimed back."""
 
 
 async def preview_compaction(connection: HomeConnection, *, puts: bool = False) -> Compaction:
@@ -67,7 +77,16 @@ async def compact(
 
     Raises `IncompleteError` while the catalog has gaps, `UnreachableError` if the new packs would have fewer copies.
     """
-    return await _compact(connection, puts=puts, asked=True, progress=progress)
+    invalid = await follow_compactions(connection)
+    return replace(await _compact(connection, puts=puts, asked=True, progress=progress), invalid_caps=tuple(invalid))
+
+
+async def follow_compactions(connection: HomeConnection) -> list[str]:
+    """Complete the removals, shares and publications that crossed a compaction; return as `resolve_conflicts`."""
+    invalid = await resolve_conflicts(connection.files())
+    with suppress(IncompleteError):  # listings cannot be written while the catalog has gaps
+        await renew_publications(connection)
+    return invalid
 
 
 async def compact_if_due(connection: HomeConnection) -> None:
@@ -78,6 +97,8 @@ async def compact_if_due(connection: HomeConnection) -> None:
         return
     notes.write(_NOTE, now.to_bytes(8, "big"))  # first: an attempt that fails must not be repeated every hour
     if last:
+        for path in await follow_compactions(connection):
+            _log.warning(INVALID_CAP, path)
         await _compact(connection, puts=False, asked=False, progress=ignore_progress)
 
 

@@ -7,10 +7,10 @@ only when all its blocks are at home.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ from capsa.core.catalog.entries import Entry, VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import as_another, with_packing
+from capsa.core.catalog.view import KeyView
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
@@ -41,6 +42,8 @@ _TRIES: Final = 3
 _AT_ONCE: Final = 2
 """Requests under way at once: the node has their blocks in memory."""
 _AS: Final = "Restore it under another key with --as."
+
+_Condition: TypeAlias = Callable[[KeyView, VersionEntry], bool]
 
 
 class RestoreRequest(Struct, frozen=True):
@@ -133,14 +136,21 @@ class BinRestorer:
         restoring = [replace(one, new_metadata=True) for one in await self._open(wanted)]
         return await self.finish(restoring, progress)
 
-    async def reinstate(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
+    async def reinstate(
+        self,
+        wanted: Sequence[RestoreRequest],
+        progress: Progress = ignore_progress,
+        *,
+        only_if: _Condition | None = None,
+    ) -> list[Stored]:
         """Give versions, oldest first, their old places in the history of their keys; otherwise as `restore`.
 
-        A key may have several of them, and later versions, which stay on top.
+        A key may have several of them, and later versions, which stay on top. A version is left out if `only_if` is
+        false for it when it would be recorded.
         """
         restoring = await self._open(wanted)
         whole = await self._claim_all(restoring, progress)
-        stored = await self._recorder.transact(partial(_reinstate, whole)) if whole else []
+        stored = await self._recorder.transact(partial(_reinstate, whole, only_if)) if whole else []
         return [*(Stored(one.key, error=one.error) for one in restoring if one.error is not None), *stored]
 
     async def fetch(self, versions: Sequence[VersionEntry], progress: Progress) -> None:
@@ -332,7 +342,9 @@ class BinRestorer:
         return stored
 
 
-async def _reinstate(restoring: Sequence[PendingRestore], transaction: CatalogTransaction) -> list[Stored]:
+async def _reinstate(
+    restoring: Sequence[PendingRestore], only_if: _Condition | None, transaction: CatalogTransaction
+) -> list[Stored]:
     """Add entries with their old Lamport times. Each replaces its twin, whose claim was released or is a repeat's.
 
     A twin that has moved to another pack passes on its id; if it was shared there, it stays.
@@ -343,6 +355,8 @@ async def _reinstate(restoring: Sequence[PendingRestore], transaction: CatalogTr
     entries, replaced, stored = list[Entry](), list[Replaced](), list[Stored]()
     added: list[tuple[VersionEntry, PendingRestore]] = []
     for one in restoring:
+        if only_if is not None and not only_if(views[one.key], one.version):
+            continue
         if (clash := key_statuses[one.key].clash(one.version.kind)) is not None:
             error = RefusedError(f"{one.key} cannot be restored: {clash} is in the way.", "Move that, and try again.")
             stored.append(Stored(one.key, error=error))

@@ -16,9 +16,10 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from capsa.client.catalog.contents import Contents
-from capsa.core.catalog.entries import StoredEntry
+from capsa.core.catalog.entries import RemovalEntry, StoredEntry
+from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import UnionCursor
+from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.keys import OwnerKeys
 from capsa.core.search.leaves import UnreadLeaves
@@ -127,11 +128,20 @@ class NameIndex:
                 continue
             lines = Lines(None if ref is None else await self._workers.run(Lane.READ, self._open, ref))
             while change and (end is None or change[0] < end):
+                change = await self._with_implied_removals(change, is_whole=not table.leaves)
                 if lines.merge(*change, types.place_of) >= 2 * PART_KEYS:  # what lies before will not change any more
                     yield lines.cut(PART_KEYS)
                 change = await self._contents.drive(unread.next_entries())
             while lines.keys:
                 yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_KEYS else PART_KEYS)
+
+    async def _with_implied_removals(self, change: Change, *, is_whole: bool) -> Change:
+        """Add the removals of successors, which follow only from all entries of a key: a change that `is_whole`."""
+        key, entries = change
+        if not any(isinstance(one, RemovalEntry) and not is_note(one) for one in entries):
+            return change
+        view = KeyView.of(key, entries) if is_whole else await self._contents.look_up(key)
+        return (key, [*entries, *view.removals]) if view.implicitly_removed else change
 
     # --- the disk; all of this runs in a thread
 

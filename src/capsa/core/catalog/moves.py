@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, VersionEntry
+from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.notes import shared_roots
 from capsa.core.catalog.view import KeyView
@@ -160,6 +161,23 @@ def former_roots(view: KeyView, version: VersionEntry) -> list[BlockId]:
 def is_shared(view: KeyView, version: VersionEntry) -> bool:
     """Whether the cap of a packed version was handed out."""
     return version.root in shared_roots(view.removals)
+
+
+def displaced_shares(view: KeyView) -> dict[VersionEntry, VersionEntry]:
+    """Return the entries whose caps were shared while another computer gave them a successor in other packs.
+
+    Each maps to its last successor, which is stored or was moved to another key. A removal rightly ends the cap.
+    """
+    shared = shared_roots(view.removals)
+    if not (candidates := {one.cap: one for one in view.removed if one.root in shared}):
+        return {}
+    lineage = Lineage((*view.versions, *view.removed), view.removals)
+    ended = lineage.ended()
+    last = [*view.versions, *(one for one in view.removed if one.dot in ended)]
+    for one in last:  # these kept their caps for as long as they were stored here
+        candidates.pop(one.cap, None)
+    kept = [one for one in reversed(last) if one.dot not in ended or view.has_moved(one)]
+    return {old: new for old in candidates.values() for new in kept if new.dot in lineage.successors([old.dot])}
 
 
 def can_be_renewed(view: KeyView, version: VersionEntry) -> bool:

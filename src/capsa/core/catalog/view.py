@@ -1,8 +1,8 @@
 """The catalog that an owner sees: the union of all devices' catalogs.
 
-A version is visible if any catalog has it and none has a removal that names it. The current one of a key has the
-highest (Lamport time, dot), unless a marker's is higher. The union does not depend on the order of the catalogs, nor on
-how often one is given.
+A version is visible if any catalog has it and none has a removal that names it, or an entry that it succeeds
+(`capsa.core.catalog.lineage`). The current one of a key has the highest (Lamport time, dot), unless a marker's is
+higher. The union does not depend on the order of the catalogs, nor on how often one is given.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct
 
 from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.markers import Marker, marker_in
 from capsa.core.catalog.notes import is_note, shared_roots, unless_shared, with_note, with_notes
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
@@ -38,6 +39,8 @@ class KeyView(Struct, frozen=True):
     removed_metadata: tuple[VersionEntry, ...] = ()
     snapshots: tuple[VersionEntry, ...] = ()
     markers: tuple[Marker, ...] = ()
+    implicitly_removed: tuple[VersionEntry, ...] = ()
+    """Removed successors that no stored removal names yet, although `removals` do. Their claims are not released."""
 
     @classmethod
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> KeyView:
@@ -67,6 +70,9 @@ class KeyView(Struct, frozen=True):
             versions = set(with_notes(versions, notes))
         if removals and (shared := shared_roots(removals)):
             versions = {unless_shared(version, shared) for version in versions}
+        named = {dot for removal in removals for dot in removal.removes}
+        if removals and len(versions) > 1:
+            removals = set(map(Lineage(versions, removals).extend, removals))
         ended = {dot for removal in removals for dot in removal.removes}
         # Only a fork gives one dot to two versions; their bytes then keep the order the same everywhere.
         newest_first = sorted(versions, key=_age, reverse=True)
@@ -82,6 +88,7 @@ class KeyView(Struct, frozen=True):
             removed_metadata=tuple(entry for entry in folders if entry.dot in ended),
             snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot not in ended),
             markers=tuple(one for one in map(marker_in, notes) if one is not None and one.dot not in ended),
+            implicitly_removed=tuple(entry for entry in newest_first if entry.dot in ended and entry.dot not in named),
         )
 
     @property

@@ -6,7 +6,7 @@ import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.copies.compaction import Compaction, compact, preview_compaction
+from capsa.api.copies.compaction import INVALID_CAP, Compaction, compact, preview_compaction
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.options import add_keys
@@ -46,6 +46,8 @@ async def main(options: Namespace, screen: Screen) -> None:
                 done = await compact(context, puts=options.all, progress=progress)
     screen.document(done)
     screen.result(_describe(done, dry_run=options.dry_run))
+    for path in done.invalid_caps:
+        screen.note(INVALID_CAP % path)
     if _PINNED_SHARE * done.pinned > done.size:
         puts = "" if options.all else ", stored by 'put' (see --all)"
         screen.note(
