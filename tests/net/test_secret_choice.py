@@ -133,14 +133,31 @@ async def test_an_older_secret_is_tried_over_every_transport(transport: Transpor
         assert (await session.call(Ping(1), timeout=5)).body == Pong(1)
 
 
+class Renewing(Several):
+    """Takes new secrets, and expects that of others."""
+
+    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
+        return Standing.CURRENT if secret == self.known[0] else Standing.OUTDATED
+
+    def hear_secret(self, peer: Peer, secret: bytes) -> None:
+        self.known = (secret, *self.known)
+
+
+def test_a_session_from_before_a_new_secret_goes_on_after_another_greeting() -> None:
+    async def test() -> None:
+        transport, identity = Counting(), Renewing(device("far"), SECRETS[1:2])
+        near = make("near", transport, SECRETS[1:2])
+        far = Pool({"memory": transport}, identity, echo, entropy=CountedEntropy("far"), messages=MESSAGES)
+        async with running(near, far):
+            session = await near.dial((await far.listen("memory://far")).address)
+            identity.known = SECRETS[:2]
+            await session.call(far.sessions[device("near").node].hello, timeout=5)
+            assert (await session.call(Ping(1), timeout=5)).body == Pong(1)
+
+    run(test())
+
+
 def test_an_old_secret_opens_a_session_that_serves_for_the_newest_alone() -> None:
-    class Renewing(Several):
-        def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-            return Standing.CURRENT if secret == self.known[0] else Standing.OUTDATED
-
-        def hear_secret(self, peer: Peer, secret: bytes) -> None:
-            self.known = (secret, *self.known)
-
     asked: list[Message] = []
 
     async def answer(session: Session, message: Message, payload: memoryview) -> Answer:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.faces.cli.inprocess import run_well
 from tests.releases.capsas import BEFORE_PACKS, TODAY
 from tests.releases.test_together import make_file, mixed_network, old  # noqa: F401 - a fixture
 
@@ -21,3 +22,13 @@ def test_an_old_holder_serves_a_drill_and_an_old_node_at_home_is_to_be_restarted
         refused = TODAY.run(tmp_path / "ben", "drill")
         assert refused.code == 1
         assert "Restart it" in refused.stderr + str(refused.documents)
+
+
+@pytest.mark.full
+def test_an_old_holder_serves_a_drill_right_after_a_new_secret_and_a_garbage_collection(tmp_path, old):  # noqa: F811
+    with mixed_network(tmp_path, TODAY, old) as network:
+        network.put("ann", make_file(tmp_path / "film", 1, 1000))
+        network.stop("cleo")
+        run_well(tmp_path / "ann", "rotate")
+        run_well(tmp_path / "ann", "bin", "empty")
+        assert run_well(tmp_path / "ann", "drill").last["outcome"] == "passed"

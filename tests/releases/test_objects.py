@@ -9,7 +9,7 @@ import pytest
 from tests.faces.s3.conftest import ALL, MIB, Program, far_from_aws, up
 from tests.faces.s3.test_multipart import FIRST, Upload
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, TODAY, released, until
+from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
 from tests.releases.test_together import Network
 
 
@@ -40,7 +40,8 @@ def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_
             until(partial(network.has, "ann", f"{bucket.name}/parts"), "the laptop's objects")
             network.ask("ann", "get", "-r", bucket.name, "-o", tmp_path / "old")
             back = {path.name: path.read_bytes() for path in (tmp_path / "old" / bucket.name).iterdir()}
-            assert back == {"small": b"19", "parts": part * 2, "hidden": b"kept"}
+            hidden = {"hidden": b"kept"} if release in BEFORE_PACKS else {}  # these ignore delete markers
+            assert back == {"small": b"19", "parts": part * 2, **hidden}
             network.ask("ann", "put", tmp_path / "phrase", "--as", f"{bucket.name}/theirs")
             until(lambda: bucket.names() == ["parts", "small", "theirs"], "the released computer's file")
             assert bucket.head_object(Key="small")["Metadata"] == {"a": "b"}

@@ -82,6 +82,8 @@ class SecretChooser:
         match self._standing(session, theirs):
             case Standing.CURRENT:
                 return ours
+            case Standing.OUTDATED if session.hello is not None and not session.outdated:
+                return ours  # a repeated hello only asks for the clock: its sender goes on using the session
             case Standing.ENDED:
                 session.retire()
                 raise _too_old()

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.secrets import HAS_NEWER
 from capsa.core.messages import Hello
 from capsa.core.store.collection import Allowance, Observation, compute_allowance
 from capsa.errors import CapsaError
@@ -75,6 +76,8 @@ class Clocks(Component):
             return
         if isinstance(reply.body, Hello):
             self._note(node, reply.body)
+            if HAS_NEWER in reply.body.features:
+                session.retire()  # after a change of the secret, capsa 0.2.0 and 0.3.0 now refuse all requests on it
 
     def allowance(self, now: float) -> Allowance:
         """Return what may be collected at `now`, which our clock shows.
