@@ -74,7 +74,8 @@ def test_the_program_is_built_with_all_extras_and_the_modules_that_no_import_sho
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     [wanted] = re.findall(r"^capsa\[(.*)\]$", "\n".join(project["optional-dependencies"]["dev"]), re.MULTILINE)
     [built] = re.findall(r"'\.\[(.*)\]'", (PACKAGES / "program/build.sh").read_text())
-    assert set(built.split(",")) >= set(wanted.split(",")) - {"fsspec", "test"}
+    assert set(built.split(",")) >= set(wanted.split(",")) - {"fsspec", "heic", "test"}
+    assert "heic" not in built.split(","), "its wheels are under the GPL"
 
     source = "".join(path.read_text("utf-8") for path in (ROOT / "src").rglob("*.py"))
     named = re.findall(r'import_module\(f?"(?!capsa)([\w.]+)', source)
