@@ -27,6 +27,8 @@ PAGE_BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 """No page of a file is a larger block. The node cannot read which blocks are pages, so that all of this size stay."""
 TINY_SIZE_MAX: Final = 1024
 """Blocks and files of up to so many bytes are not shed: the records of that would take nearly as much."""
+PROOF_SECONDS: Final = 7 * 24 * 3600
+"""How long a proof counts for the further copies of a shed block. One holder must always prove its copy now."""
 
 
 class OffloadStep(IntEnum):

@@ -62,8 +62,10 @@ class Fetcher(Component):
         self._sought = set[BlockId]()
         """Blocks for which `gather` dialled in vain. Then it asks those within reach: a returning node connects."""
 
-    async def fetch(self, block: BlockId, *, keep: bool = False, size: int = 0) -> Buffer:
-        """Return the block's bytes, from this store if it has them.
+    async def fetch(
+        self, block: BlockId, *, keep: bool = False, size: int = 0, among: Container[NodeId] | None = None
+    ) -> Buffer:
+        """Return the block's bytes, from this store if it has them; else from any node, or one `among` these.
 
         With `keep`, a fetched block is stored here, for as long as unclaimed blocks are. `size` is about its size, if
         known. A damaged copy here is replaced. Raises `NotFoundError` if all nodes answered and none has it,
@@ -73,17 +75,17 @@ class Fetcher(Component):
         try:
             return await self._store.get(block)
         except NotFoundError:
-            found = await self.fetch_remote(block, size)
+            found = await self.fetch_remote(block, size, among=among)
             if keep:
                 await self._keep([(block, found)])
             return found
         except IntegrityError:
-            found = await self.fetch_remote(block, size)
+            found = await self.fetch_remote(block, size, among=among)
             await self._keep([(block, found)])  # the part that claims it is still here
             return found
         except DiskError:  # this machine is overstrained; others need not be
             with suppress(NotFoundError, UnreachableError):
-                return await self.fetch_remote(block, size)
+                return await self.fetch_remote(block, size, among=among)
             raise
 
     async def _keep(self, blocks: BlockBatch) -> None:
@@ -104,19 +106,23 @@ class Fetcher(Component):
         """Fetch blocks from other nodes and store them under their claims, using the line for a `share` of the time.
 
         Returns the errors of the kinds in `skipping`. After any other, no more blocks are begun, and it is raised.
+        Once a block was unreachable, the others do not wait for nodes that are offline.
         """
         slots, now = asyncio.Semaphore(at_once), asyncio.get_running_loop().time
         skipped, failures = list[CapsaError](), list[CapsaError]()
+        are_some_offline = False
 
         async def fetch(block: BlockId, claim: ClaimId) -> None:
+            nonlocal are_some_offline
             async with slots:
                 try:
                     if not failures:
-                        began = now()
-                        await store.put(claim, [(block, await self.fetch_remote(block))])
+                        began, among = now(), set(self._links.within_reach()) if are_some_offline else None
+                        await store.put(claim, [(block, await self.fetch_remote(block, among=among))])
                         await asyncio.sleep((now() - began) * (1 / share - 1))
                 except CapsaError as error:  # if it were raised here, it could hide that the group is cancelled
                     (skipped if isinstance(error, skipping) else failures).append(error)
+                    are_some_offline |= isinstance(error, UnreachableError)
 
         async with asyncio.TaskGroup() as group:
             begun = set[BlockId]()

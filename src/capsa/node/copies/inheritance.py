@@ -36,6 +36,8 @@ class Inheritance(Component):
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
+        self._links = peers.links
+        self._members = peers.members
         self._survey = survey
         self._fetcher = fetcher
         self._releases = releases
@@ -61,9 +63,11 @@ class Inheritance(Component):
             await self.recount(part)
 
     async def recount(self, part: ClaimPart) -> set[ClaimId]:
-        """Ask the members for releases and copies of a part; return the claims whose blocks can all be had now.
+        """Ask the members for releases and copies of a part; return the claims whose blocks may all be had.
 
-        A block in a holder's bin cannot: capsa 0.1.0 does not tell of releases, and removed files must not come back.
+        Some may be at members that are offline: repair then does what it can now, and the rest at their next visit.
+        A block in a holder's bin counts as gone: capsa 0.1.0 does not tell of releases, and removed files must not come
+        back.
         """
         released = await self._releases.learn_all(part) | {*await self._storage.segments.released_in(part.digest)}
         await self._on_disk(self._state.claims.end, sorted(released))
@@ -71,6 +75,7 @@ class Inheritance(Component):
         here = set(part.ids) - set(await self._store.missing(part.ids))
         with self._copies.asking() as asking:
             asked, present = defaultdict(set, await self._survey.find(part, claims)), self._liveness.present()
+            offered = {index for index, nodes in asked.items() if nodes}
             for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
                 for index in indexes_of(bits) if node in present else ():
                     asked[index].add(node)
@@ -82,10 +87,10 @@ class Inheritance(Component):
                 for node in set().union(*asked.values())
             }
             await self._survey.record(part.digest, answers)
-        nowhere = (
-            item for index, (block, _, item) in enumerate(part.blocks) if not found.holders[index] and block not in here
-        )
-        return claims - {item.claim for item in nowhere}
+        gone = {index for index, block in enumerate(part.ids) if not found.holders[index] and block not in here}
+        if not set(self._links.within_reach()).issuperset(self._members.others()):
+            gone &= offered
+        return claims - {part.blocks[index][2].claim for index in gone}
 
     async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
         """Whether one of the `takers`, or this disk, could take a missing copy: `recount` has holders read much."""

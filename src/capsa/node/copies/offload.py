@@ -4,6 +4,9 @@ A block is deleted here only after as many nodes as there should be copies prove
 Before that, the claims are noted as offloaded (`capsa.node.state.offloaded`), so that what is lost elsewhere from then
 on is made again there. A node that dies in between frees the blocks at its next start. Claims that are to be
 shed wait at home until their copies are proven, and are not fetched back when they lack some: they may not fit.
+
+The holders of shed claims need not be online together. One must prove a block at the moment of its deletion, and recent
+proofs count for the others. A block that lacks a copy is carried on this disk from one holder's visit to the next.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
-from capsa.node.copies.survey import Survey
+from capsa.node.copies.survey import Findings, Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import PartRange
@@ -41,6 +44,7 @@ _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
 """Within which a command is answered, though there may be more to do."""
 _FETCHED_AT_ONCE: Final = 8
+_NOT_GIVEN: Final = (NotFoundError, UnreachableError)
 
 
 class Offloader(Component):
@@ -62,6 +66,7 @@ class Offloader(Component):
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
+        self._members = peers.members
         self._placement = placement
         self._survey = survey
         self._fetcher = fetcher
@@ -70,6 +75,16 @@ class Offloader(Component):
         failure = "offloaded files lack copies, and cannot be fetched back"
         # By the end of the first pause, other nodes have been met.
         self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
+        self._visits = PeriodicWorker(
+            self._use_visits, pause=self._timing.replicate, log=_log, failure="dropping local copies postponed"
+        )
+        self._unproven = set[bytes]()
+        """The parts with blocks that stay here until more holders have proven them."""
+        self._reviewed: dict[bytes, dict[NodeId, int]] = {}
+        """By part: the receipts of the holders that were present at its last review."""
+        self._present_holders: dict[NodeId, int] = {}
+        self._carried: dict[bytes, int] = {}
+        """By part: the bytes that are here only until a node that is offline takes a copy."""
         self._turn = context.storage.offloading
         self._relied_on: bytes = b""
         """The part whose blocks other nodes are proving: none of them may delete any now."""
@@ -79,21 +94,82 @@ class Offloader(Component):
 
     async def run(self) -> None:
         """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
-        await self._worker.run()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._visits.run())
+            await self._worker.run()
 
     async def _review(self) -> None:
         self._worker.pause = self._timing.collect
         try:
             for digest in await self._on_disk(self._offloaded.parts):
-                with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
-                    async with self._turn:
-                        part = await self._storage.load_part(digest)
-                        if self._offloaded.may_have_shed:
-                            await self._shed(part, await self._on_disk(self._copies.under_replicated_claims, digest))
-                        await self._free(part)
+                await self._review_part(digest)
         except CapsaError as error:
             _log.warning("offloaded files are still on this disk: %s", error.message)
         await self._return_short()
+
+    async def _review_part(self, digest: bytes) -> None:
+        self._unproven.discard(digest)
+        with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
+            part = await self._storage.load_part(digest)
+            await self._carry(part)
+            async with self._turn:
+                if self._offloaded.may_have_shed:
+                    await self._shed(part)
+                await self._free(part)
+
+    async def _use_visits(self) -> None:
+        """Review unfinished parts when a holder comes or takes blocks: it may be gone again before the next review."""
+        if not self._offloaded.may_have_shed:
+            return
+        present = self._liveness.present()
+        holders = {
+            node: count for node, count in (await self._on_disk(self._copies.holders)).items() if node in present
+        }
+        if holders == self._present_holders:
+            return
+        due = self._unproven.union(await self._on_disk(self._copies.under_replicated_parts))
+        due.intersection_update(await self._on_disk(self._offloaded.parts))
+        self._carried = {digest: size for digest, size in self._carried.items() if digest in due}
+        reviewed = {}
+        for digest in sorted(due):
+            held = await self._on_disk(self._copies.held, digest)
+            reviewed[digest] = {node: bits for node, bits in held.items() if node in present}
+            if reviewed[digest] and reviewed[digest] != self._reviewed.get(digest):
+                await self._review_part(digest)
+        self._reviewed, self._present_holders = reviewed, holders
+
+    async def _carry(self, part: ClaimPart) -> None:
+        """Fetch the shed blocks that lack a copy which only a node that is offline can take.
+
+        The replicator sends them when that node is back. All carried blocks take at most half of the spare disk space.
+        """
+        self._carried.pop(part.digest, None)
+        shed, recent = (
+            await self._replicator.shed_claims(part.digest),
+            self._liveness.seen_within(offload.PROOF_SECONDS),
+        )
+        present, takers = set(self._liveness.present()), self._placement.takers()
+        expected = {
+            node for node in recent - present if (one := self._members.record(node)) and one.capacity and not one.full
+        }
+        if not shed or not expected:
+            return
+        held, missing = await self._on_disk(self._copies.held, part.digest), set(await self._store.missing(part.ids))
+        wanted: dict[BlockId, ClaimId] = {}
+        for index, (block, _, item) in enumerate(part.blocks):
+            holders = {node for node, bits in held.items() if node in recent and bits >> index & 1}
+            is_short = item.claim in shed and len(holders | (takers & present)) < item.copies
+            if is_short and expected - holders and (holders & present or block not in missing):
+                wanted[block] = item.claim
+        self._carried[part.digest] = sum(part.sizes[block] for block in wanted.keys() - missing)
+        space, chosen = (await self._store.room_to_spare() - sum(self._carried.values())) // 2, []
+        for block, claim in wanted.items():
+            if block in missing and (space := space - part.sizes[block]) >= 0:
+                chosen.append((block, claim))
+                self._carried[part.digest] += part.sizes[block]
+        if chosen:
+            await self._fetcher.fetch_into(self._store, chosen, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
+            self._replicator.check([part.digest])
 
     async def _return_short(self) -> None:
         """Fetch back the files that too few other nodes have, where no node takes the missing copies."""
@@ -108,8 +184,9 @@ class Offloader(Component):
         for digest in parts if short else ():
             async with self._turn:
                 if claims := short & await self._on_disk(self._offloaded.of_part, digest):
-                    await self._fetch_back(await self._storage.load_part(digest), claims)
-                    _log.info("offloaded blocks are kept at home again: too few other nodes have them")
+                    with suppress(UnreachableError):  # the rest comes when its holders are back
+                        await self._fetch_back(await self._storage.load_part(digest), claims)
+                        _log.info("offloaded blocks are kept at home again: too few other nodes have them")
 
     # --- for commands
 
@@ -194,11 +271,12 @@ class Offloader(Component):
             self._relied_on = b""
         return short
 
-    async def _shed(self, part: ClaimPart, without: Collection[ClaimId] = ()) -> dict[int, int]:
-        """Note those waiting claims of a part as shed whose copies are proven now; return as `_spread` does."""
-        if not (waiting := (await self._on_disk(self._offloaded.waiting, part.digest)).difference(without)):
+    async def _shed(self, part: ClaimPart) -> dict[int, int]:
+        """Note those waiting claims of a part as shed whose copies are proven; return as `_spread` does."""
+        if not (waiting := await self._on_disk(self._offloaded.waiting, part.digest)):
             return {}
-        proven = await self._prove(part, [i for i, (_, _, item) in enumerate(part.blocks) if item.claim in waiting])
+        goals = {index: item.copies for index, (_, _, item) in enumerate(part.blocks) if item.claim in waiting}
+        proven = await self._prove(part, list(goals), shed_goals=goals)
         short = {
             index: nodes for index, nodes in proven.items() if not _offloaded(part, index, waiting).may_drop(nodes)
         }
@@ -208,7 +286,7 @@ class Offloader(Component):
         return short
 
     async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
-        """Delete the blocks of a part that only offloaded claims keep, and that all wanted nodes prove to have now.
+        """Delete the blocks of a part that only offloaded claims keep, and that all wanted nodes have proven.
 
         Return the bytes freed, and how many nodes have each block that too few have.
         """
@@ -221,7 +299,8 @@ class Offloader(Component):
         indexes = [index for index, block in enumerate(part.ids) if block in wanted]
         self._relied_on, self.in_doubt = part.digest, frozenset(wanted)
         try:
-            proven = await self._prove(part, indexes)
+            goals = {index: goal.before_drop for index in indexes if (goal := wanted[part.ids[index]]).shed}
+            proven = await self._prove(part, indexes, shed_goals=goals)
             # Claims that were released, or want fewer copies, have fewer receipts for the same block.
             indexes.sort(key=lambda index: (proven[index], part.blocks[index][2].claim in claims))
             places = {part.ids[index]: index for index in indexes}
@@ -268,8 +347,7 @@ class Offloader(Component):
         if not (shed := await self.find_shed(missing)).issuperset(missing):
             return False
         blocks = [(block, item.claim) for block, _, item in part.blocks if block in shed]
-        silent = (NotFoundError, UnreachableError)
-        return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=silent)
+        return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
         """Keep those of these claims of a part at home again that were offloaded."""
@@ -280,9 +358,9 @@ class Offloader(Component):
     async def _fetch_back(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
         blocks = [(block, item.claim) for block, _, item in part.blocks if item.claim in claims]
         missing = set(await self._store.missing([block for block, _ in blocks]))
-        await self._fetcher.fetch_into(
-            self._store, [one for one in blocks if one[0] in missing], at_once=_FETCHED_AT_ONCE
-        )
+        blocks = [one for one in blocks if one[0] in missing]
+        if errors := await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN):
+            raise errors[0]
         statuses = self._liveness.holders()
         await self._on_disk(self._offloaded.remove, part.digest, sorted(claims), statuses)
 
@@ -324,13 +402,40 @@ class Offloader(Component):
         if any(not _offloaded(part, index, shed).may_drop(proven[index]) for index in needed):
             raise refused
 
-    async def _prove(self, part: ClaimPart, indexes: Sequence[int], without: NodeId | None = None) -> dict[int, int]:
-        """Return how many of the nodes that gave receipts prove now that they hold each of these blocks, by index."""
+    async def _prove(
+        self,
+        part: ClaimPart,
+        indexes: Sequence[int],
+        without: NodeId | None = None,
+        shed_goals: Mapping[int, int] | None = None,
+    ) -> dict[int, int]:
+        """Return how many of the nodes that gave receipts prove now that they hold each of these blocks, by index.
+
+        `shed_goals` has the copies that shed blocks want. If one node proves such a block now, recent proofs count too.
+        """
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
         found = await self._survey.prove(part.ids, asked)
+        short = [index for index, goal in (shed_goals or {}).items() if len(found.holders[index]) < goal]
+        if short:
+            self._unproven.add(part.digest)
+        if short or found.lacking:
+            await self._add_recent_proofs(part, [index for index in short if found.holders[index]], found)
         return {index: len(found.holders[index]) for index in indexes}
+
+    async def _add_recent_proofs(self, part: ClaimPart, indexes: Sequence[int], found: Findings) -> None:
+        """Record the proofs that were `found`, and add the holders of these blocks whose earlier proofs still count."""
+        passed = {(part.ids[index], node) for index in indexes for node in found.holders[index]}
+        failed = {(part.ids[index], node) for node, lacking in found.lacking.items() for index in lacking}
+        recent = await self._on_disk(self._state.proofs.update, list(part.sizes), passed, failed, self._clock.now())
+        held = await self._on_disk(self._copies.held, part.digest)  # known losses are struck from the receipts
+        for node in self._liveness.seen_within(offload.PROOF_SECONDS).intersection(held):
+            if self._members.is_inherited(part) and self._members.roster.owner_of(node) == part.owner:
+                continue  # it has inherited the same blocks, and may drop them without telling this node
+            for index in indexes:
+                if held[node] >> index & 1 and (part.ids[index], node) in recent:
+                    found.holders[index].add(node)
 
 
 def _offloaded(part: ClaimPart, index: int, shed: Collection[bytes] = ()) -> Redundancy:

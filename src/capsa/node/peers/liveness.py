@@ -72,6 +72,11 @@ class Liveness(Component):
         """Return the other nodes whose copies count, and that answer."""
         return [node for node, status in self.holders().items() if status is HolderStatus.PRESENT]
 
+    def seen_within(self, seconds: float) -> set[NodeId]:
+        """Return the other members' nodes that are trusted as holders, and were not missed for longer than this."""
+        absences, distrusted = self._members.table.absences(), self._reputations.distrusted
+        return {node for node in self._members.others() if node not in distrusted and absences.get(node, 0) <= seconds}
+
     def vanished(self) -> Vanished:
         """Return how many members vanished at once, if so many did that this node may be cut off."""
         assumed_s = assumed_for(self._timing.repair_after)

@@ -21,6 +21,7 @@ from capsa.node.state.copies import COPIES, CopyRecords
 from capsa.node.state.database import Database, durably
 from capsa.node.state.offloaded import OffloadedClaims
 from capsa.node.state.old_heads import OldHeads
+from capsa.node.state.proofs import RecentProofs
 from capsa.stores.disk import Disk
 from capsa.stores.pins import Pins
 
@@ -65,6 +66,7 @@ class State:
         self.claims = ClaimRecords(self.database, self.copies)
         self.offloaded = OffloadedClaims(self.database, self.copies)
         self.old_heads = OldHeads(self.database)
+        self.proofs = RecentProofs(self.database)
         self.database.write(self._prepare)
         self.offloaded.open()
 
