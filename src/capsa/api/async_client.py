@@ -13,6 +13,7 @@ from typing import BinaryIO, Self, Unpack
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.restore import RestoreArguments, RestoreSummary, restore_folder
 from capsa.api.backup.run import BackupSummary
+from capsa.api.backup.visits import OnWait, ignore_waiting
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.catalog.lookup import refuse_caps, view_now
@@ -186,15 +187,19 @@ class AsyncClient(OpenHome):
         *,
         in_place: bool = False,
         progress: Progress = ignore_progress,
+        on_wait: OnWait = ignore_waiting,
         **options: Unpack[RestoreArguments],
     ) -> RestoreSummary:
         """Bring a folder or a file back as it was, into `target` or `in_place`; `RestoreArguments` has the options.
 
-        It does not ask before it overwrites or deletes: `dry_run` tells what it would.
+        It does not ask before it overwrites or deletes: `dry_run` tells what it would. With `wait`, `on_wait` gets the
+        names of the computers that it waits for, and none when it continues.
         """
         if in_place == bool(target):
             raise UsageError("Say where to restore it.", "Give either a target or in_place=True.")
-        return await restore_folder(await self._unlocked(), os.fspath(key), target, options, progress=progress)
+        return await restore_folder(
+            await self._unlocked(), os.fspath(key), target, options, progress=progress, on_wait=on_wait
+        )
 
     async def stop_backup(self, folder: str | os.PathLike[str]) -> None:
         """Stop the schedule of a folder, given by its path or key."""
@@ -549,9 +554,11 @@ class AsyncClient(OpenHome):
         folder: str | os.PathLike[str] | None = None,
         *,
         progress: Callable[[Restoration], None] = lambda restoration: None,
+        wait: bool = False,
+        on_wait: OnWait = ignore_waiting,
     ) -> Restoration:
         """Restore the last whole backup of a paused folder, by default to its old place; nothing is overwritten."""
-        return await restore_backup(await self._unlocked(), key, folder, progress)
+        return await restore_backup(await self._unlocked(), key, folder, progress, wait=wait, on_wait=on_wait)
 
     @may_be_incomplete
     async def resume_backup(

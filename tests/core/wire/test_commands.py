@@ -19,7 +19,7 @@ CODEC = Codec(COMMAND_MESSAGES)
 def all_of(kind):
     return [
         vector
-        for name in ("adjustments", "drills", "grades", "inheritance", "last_copies", "packs", "way_back")
+        for name in ("adjustments", "drills", "grades", "inheritance", "last_copies", "packs", "visits", "way_back")
         for vector in vectors_of(name)[kind]
     ]
 

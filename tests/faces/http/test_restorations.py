@@ -23,9 +23,12 @@ class Home:
         states = {"letters": "paused", "photos": "paused", "music": "elsewhere"}
         return SimpleNamespace(folders=[SimpleNamespace(key=key, state=state) for key, state in states.items()])
 
-    async def restore_backup(self, key, folder, progress):
+    async def restore_backup(self, key, folder, progress, wait, on_wait):
         self.restored.append(key)
         progress(Restoration(key, "/here", None, files=1))
+        if wait:
+            on_wait(["cat"])
+            await asyncio.Event().wait()
         self.half_way.set()
         await self.go_on.wait()
         return Restoration(key, "/here", None, files=2, notes=("Restored.",))
@@ -48,6 +51,23 @@ async def test_a_second_click_finds_the_job_that_runs() -> None:
     await home.resumed.wait()
     done = restorations.jobs["photos"]
     assert (done.state, done.notes, home.restored) == ("done", ("Restored.", "Resumed."), ["photos"])
+    running.cancel()
+
+
+async def test_a_job_that_waits_for_a_holder_holds_up_no_other_and_can_be_stopped() -> None:
+    restorations = Restorations(home := Home())
+    running = asyncio.create_task(restorations.run())
+    home.go_on.set()
+    await restorations.begin("letters", wait=True)
+    await restorations.begin("photos")
+    await home.resumed.wait()
+    assert [(job.state, job.waiting_for) for job in restorations.jobs.values()] == [("running", ("cat",)), ("done", ())]
+    with pytest.raises(NotFoundError):
+        restorations.stop_waiting("photos")
+    assert restorations.stop_waiting("letters").state == "failed"
+    home.resumed.clear()
+    await restorations.begin("letters")
+    await home.resumed.wait()
     running.cancel()
 
 

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, aclosing, closing, suppress
 from dataclasses import replace as with_fields
+from functools import partial
 from pathlib import Path
 from typing import Final, TypedDict
 
@@ -16,6 +17,15 @@ from msgspec.structs import replace
 from capsa.api.backup.choice import choose_snapshot
 from capsa.api.backup.comparison import DiskComparison
 from capsa.api.backup.ownership import last_backup
+from capsa.api.backup.visits import (
+    Choice,
+    HolderVisits,
+    OnPrefetch,
+    OnWait,
+    ask_presence,
+    ignore_prefetch,
+    ignore_waiting,
+)
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.files.get import FetchedDetails, get_folder
 from capsa.api.files.put import put_sources
@@ -29,7 +39,8 @@ from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.snapshots.point_in_time import When, look_back
 from capsa.client.files.disk_paths import name_of, part_of, status_of
 from capsa.client.gets.attributes import AttributeRules, Outfit
-from capsa.client.gets.restore import Comparison, Order
+from capsa.client.gets.prefetch import POSTPONED, Prefetcher
+from capsa.client.gets.restore import Comparison, Order, selected
 from capsa.client.gets.target_tree import TargetTree
 from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.jobs import Job, Progress, PutOptions, ignore_progress
@@ -41,7 +52,7 @@ from capsa.core.files.restore_paths import RestorePath, Selection
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_snapshot, shows
 from capsa.core.text.times import rfc3339
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.runtime import Lane
 
 SAVED: Final = "before-restore"
@@ -62,6 +73,8 @@ class RestoreArguments(TypedDict, total=False):
     backup: bool
     """Store what is replaced or deleted first, which is the default."""
     dry_run: bool
+    wait: bool
+    """Wait for holders that are offline, and continue whenever one is back."""
     numeric_ids: bool
     """Set owners and groups by their numbers, not by their names."""
     privileged: bool
@@ -107,19 +120,74 @@ async def restore_folder(
     confirm: Callable[[RestoreSummary], Awaitable[None]] | None = None,
     report: Callable[[FetchedDetails | FailedFile], None] = lambda file: None,
     progress: Progress = ignore_progress,
+    on_wait: OnWait = ignore_waiting,
+    on_prefetch: OnPrefetch = ignore_prefetch,
 ) -> RestoreSummary:
     """Restore a key, or what a path stands for, into the folder `target`; if that is None, to where it came from.
 
     `confirm` sees what will be done, before anything is written, and may raise. A file that fails does not stop the
-    rest. No backup of that place runs meanwhile.
+    rest. No backup of that place runs while files are written. Without `wait`, raises `UnreachableError` if holders
+    that are offline are needed, after fetching all that the others have; a repeat continues.
     """
     check_keywords(options, RestoreArguments.__annotations__)
     if target is not None and await connection.workers.run(Lane.DISK, os.path.isfile, target):
         raise CapsaError(f"{shown(os.fspath(target))} is a file.", "Name the folder to restore into.")
+    root = connection.home.root
+    visits = HolderVisits(connection, what, wait=options.get("wait", False), on_wait=on_wait, on_prefetch=on_prefetch)
+    await visits.spool_in(root if target is None else Path(target))
+    read_plan = partial(_plan, connection, what, target, options)
+    then, snapshot, path, done = (await read_plan())[0] if options.get("dry_run") else await visits.plan(read_plan)
+    key, kept = done.key, find_place(root, path)
+    folders = {kept[1] if kept else key, snapshot.prefix if snapshot and target is None else key}
+    order = Order(Selection(key), path.parent, False, lambda _: None, name=path.name)
+    writer = _Writer(then, order, options, done, report)
+    found = DiskComparison(connection, await then.shown(), order, snapshot)
+    async with AsyncExitStack() as locks:
+
+        async def lock() -> None:
+            for folder in sorted(folders):
+                await locks.enter_async_context(snapshots_turn(root, lock_of(folder)))
+
+        async def write_round() -> None:
+            if visits.blocks.rounds:
+                await lock()
+            await writer.write(found, began_ns, visits.blocks, progress)
+            await locks.aclose()  # the wait for a holder may take days, in which backups must go on
+
+        await lock()
+        began_ns = int(connection.clock.now() * 1e9) - _TICK_NS
+        await found.run()
+        done.files, done.size, done.unchanged, done.different = found.files, found.size, found.same, (*found.different,)
+        done.extra = tuple(job.path for job in found.extra if not job.folder_metadata)
+        if confirm is not None:
+            await confirm(done)
+        if options.get("dry_run"):
+            return done
+        if target is None:
+            await writer.make_folders_above(path)
+        await writer.make_way(found)
+        await visits.spool_beside(path)
+        try:
+            await visits.write(await then.shown(), key, write_round)
+        except UnreachableError:
+            for version in visits.blocks.postponed:
+                report(FailedFile(version.key, UnreachableError(POSTPONED)))
+            raise
+    if target is None and kept is None and snapshot and snapshot.prefix == key:
+        note_place(root, str(path), key)
+    return done
+
+
+async def _plan(
+    connection: HomeConnection, what: str, target: str | os.PathLike[str] | None, options: RestoreArguments
+) -> tuple[tuple[HomeConnection, StoredSnapshot | None, Path, RestoreSummary], Choice]:
+    """Return what shows the files to restore, its snapshot, where they go, and the beginning of the summary."""
     snapshots, root = await find_snapshots(connection), connection.home.root
     key, typed = await _find_key(connection, what, snapshots)
     showing = [one for one in snapshots if shows(one, key)]
     then, snapshot, newer = await _look_back(connection, key, options.get("at"), showing)
+    if options.get("wait") and snapshot and newer and await _may_be_offline(connection, key, newer):
+        then, snapshot, newer = with_fields(connection, view=open_snapshot(connection.link, newer)), newer, None
     if options.get("delete") and not (snapshot and snapshot.run and snapshot.run.whole):
         raise RefusedError(
             f"It is not known what was left out when {key} was stored, so nothing is deleted.",
@@ -129,31 +197,17 @@ async def restore_folder(
     done = RestoreSummary(key, str(path.absolute()), Snapshot.of(snapshot) if snapshot else None, covered=then.covered)
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
     done.newer = Snapshot.of(newer) if newer else None
-    order = Order(Selection(key), path.parent, False, lambda _: None, name=path.name)
-    async with AsyncExitStack() as locks:
-        kept = find_place(root, path)
-        for folder in sorted({kept[1] if kept else key, snapshot.prefix if snapshot and target is None else key}):
-            await locks.enter_async_context(snapshots_turn(root, lock_of(folder)))
-        began_ns = int(connection.clock.now() * 1e9) - _TICK_NS
-        await (found := DiskComparison(connection, await then.shown(), order, snapshot)).run()
-        if not found.files and means_snapshot(what, snapshots):
-            raise NotFoundError(
-                f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
-            )
-        if not found.files:
-            raise nothing_under(key)
-        done.files, done.size, done.unchanged, done.different = found.files, found.size, found.same, (*found.different,)
-        done.extra = tuple(job.path for job in found.extra if not job.folder_metadata)
-        if confirm is not None:
-            await confirm(done)
-        if not options.get("dry_run"):
-            writer = _Writer(then, order, options, done, report)
-            if target is None:
-                await writer.make_folders_above(path)
-            await writer.write(found, began_ns, progress)
-            if target is None and kept is None and snapshot and snapshot.prefix == key:
-                note_place(root, str(path), key)
-    return done
+    files = 0
+    async for version in selected(await then.shown(), Selection(key)):  # all, so that the node has every page
+        files += not version.is_folder_metadata
+    if not files and means_snapshot(what, snapshots):
+        raise NotFoundError(
+            f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
+        )
+    if not files:
+        raise nothing_under(key)
+    is_named = snapshot and isinstance(at := options.get("at"), str) and snapshot.id.startswith(at)
+    return (then, snapshot, path, done), Choice.NAMED if is_named else Choice.NEWEST
 
 
 async def _find_key(
@@ -187,6 +241,14 @@ async def _look_back(
     return then, next((one for one in showing if [one.id] == [each.id for each in found]), None), None
 
 
+async def _may_be_offline(connection: HomeConnection, key: str, newer: StoredSnapshot) -> bool:
+    """Whether a snapshot that was passed over is worth waiting for: holders that are offline may have its files."""
+    if newer.partial or not newer.record.lacking or not (await ask_presence(connection)).offline:
+        return False
+    contents = open_snapshot(connection.link, newer)
+    return bool((await contents.look_up(key)).current) or await contents.is_folder(key)
+
+
 def _find_origin(root: Path, key: str, typed: Path | None, showing: Sequence[StoredSnapshot]) -> Path:
     """Return where a key came from. A snapshot alone chooses no delicate place: a thief may have made it."""
     last = last_backup(showing)
@@ -217,6 +279,8 @@ class _Writer(Struct):
     options: RestoreArguments
     done: RestoreSummary
     report: Callable[[FetchedDetails | FailedFile], None]
+    replaceable: dict[str, int | None] = {}
+    """The keys of the files that may be overwritten, with the time of the last change that was saved or confirmed."""
 
     async def make_folders_above(self, path: Path) -> None:
         """Make the missing folders around what is restored in place as they were: they may keep others out."""
@@ -225,13 +289,15 @@ class _Writer(Struct):
         above = zip(sorted(folders_of(self.done.key), reverse=True), path.parents, strict=False)
         for key, folder in reversed([pair for pair in above if status_of(pair[1]) is None]):
             for stored in (await (await connection.shown()).look_up(key)).metadata[:1]:
-                mode = (await connection.reader(listed=True).open(stored.cap)).mode
-                outfit = Outfit(stored.mtime_ns, mode, read_attributes(stored), rules)
+                outfit = Outfit(stored.mtime_ns, 0, read_attributes(stored), rules)
+                if outfit.attributes is None:
+                    outfit.mode = (await connection.reader(listed=True).open(stored.cap)).mode
                 with closing(TargetTree(folder.parent)) as tree:
                     await connection.workers.run(Lane.DISK, tree.make_folder, RestorePath((), folder.name, 0), outfit)
 
-    async def write(self, found: DiskComparison, began_ns: int, progress: Progress) -> None:
-        options, order, done = self.options, self.order, self.done
+    async def make_way(self, found: DiskComparison) -> None:
+        """Save what is to be replaced or deleted, and delete the extra files."""
+        options, order = self.options, self.order
         replaced = found.different if options.get("overwrite") else {}
         deleted = found.extra if options.get("delete") else []
         safe = await self._save(replaced, deleted)
@@ -239,6 +305,14 @@ class _Writer(Struct):
             # First, since it may be in the way; and what is in a folder before the folder.
             for job in sorted(deleted, key=lambda job: -len(job.path)):
                 await self._delete(tree, job, is_safe=job.folder_metadata or job.key in safe)
+        saved = {key: path for key, path in replaced.items() if key in safe}
+        self.replaceable = await self.connection.workers.run(Lane.DISK, _change_times, saved)
+
+    async def write(self, found: DiskComparison, began_ns: int, blocks: Prefetcher, progress: Progress) -> None:
+        """Write the files whose blocks can be had now, but overwrite none that was edited during a wait."""
+        options, order, done = self.options, self.order, self.done
+        times = await self.connection.workers.run(Lane.DISK, _change_times, found.different)
+        replaceable = {key for key, time in self.replaceable.items() if times[key] == time}
         results = get_folder(
             self.connection,
             (done.key,),
@@ -248,10 +322,11 @@ class _Writer(Struct):
             name=order.name,
             numeric_ids=options.get("numeric_ids", False),
             privileged=options.get("privileged", False),
-            compared=Comparison(found.different, safe.intersection(replaced), began_ns),
+            compared=Comparison(found.different, replaceable, began_ns),
+            prefetcher=blocks,
             progress=progress,
         )
-        lacking = Counter[str]()
+        lacking = Counter(done.lacking)
         async with aclosing(results):
             async for file in results:
                 if isinstance(file, FailedFile):
@@ -298,6 +373,8 @@ class _Writer(Struct):
             return file.error
         if file.key not in found.different:
             return RefusedError(file.error.message, "Run the command again; --delete removes what is in the way.")
+        if file.key in self.replaceable:
+            return RefusedError(file.error.message, "It changed during the restore. Run the command again.")
         if self.options.get("overwrite"):
             return _unsaved(str(found.different[file.key]))
         return RefusedError(file.error.message, "Add --overwrite to replace it.")
@@ -306,6 +383,10 @@ class _Writer(Struct):
         self.done.failed += 1
         self.done.failure = self.done.failure or f"{key}: {error.message}"
         self.report(FailedFile(key, error))
+
+
+def _change_times(paths: dict[str, Path]) -> dict[str, int | None]:
+    return {key: status.st_ctime_ns if (status := status_of(path)) else None for key, path in paths.items()}
 
 
 def _unsaved(path: str) -> RefusedError:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from capsa.api.catalog.lookup import find_version
 from capsa.api.files.open_file import AsyncStoredFile
@@ -18,6 +18,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
 from capsa.client.gets.attributes import AttributeRules
+from capsa.client.gets.blocks import PostponedError
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
 from capsa.client.gets.restore import Comparison, Order, Restored, Restorer, selected
@@ -25,11 +26,15 @@ from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.puts.jobs import Progress
 from capsa.client.puts.journal import Journal
 from capsa.client.puts.metadata import is_private
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, nothing_under, spellings
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, RefusedError
+
+if TYPE_CHECKING:
+    from capsa.client.gets.prefetch import Prefetcher
 
 
 class FetchedDetails(FetchedFile, frozen=True):
@@ -139,6 +144,7 @@ async def get_folder(
     numeric_ids: bool = False,
     privileged: bool = False,
     compared: Comparison | None = None,
+    prefetcher: Prefetcher | None = None,
     progress: Progress,
     begin: Callable[[str], None] = lambda key: None,
 ) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
@@ -147,6 +153,9 @@ async def get_folder(
     `all_links` also makes links that lead out of the folder, and is refused for another member's. `begin` is called
     with the folder's key; in `target` it has this `name`, by default its own. `numeric_ids` and `privileged` as in
     `AttributeRules`; another member's attributes are never restored. Close the generator to end early.
+
+    With a `prefetcher`, this is one round of a restore: it skips the files of earlier rounds, and notes there, instead
+    of yielding, the files that need a holder who is offline.
     """
     contents: Contents
     if isinstance(asked, Cap):
@@ -160,16 +169,31 @@ async def get_folder(
     begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     rules = None if isinstance(contents, OthersContents) else AttributeRules(numeric_ids, privileged)
+    progress = prefetcher.counting_once(progress) if prefetcher else progress
     order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name, rules, compared)
-    restorer = Restorer(connection.link, order, workers=connection.workers)
-    origins = None if isinstance(contents, OthersContents) else await _begin_origins(connection, contents, order)
+    restorer = Restorer(prefetcher or connection.link, order, workers=connection.workers)
+    is_first = prefetcher is None or not prefetcher.rounds
+    origins = None if isinstance(contents, OthersContents) else await _open_origins(connection, contents, order)
+    if origins and is_first:
+        await origins.begin()
+
+    def versions() -> AsyncIterator[VersionEntry]:
+        return (one async for one in selected(contents, selection) if prefetcher is None or prefetcher.is_due(one))
+
+    if prefetcher:
+        await prefetcher.begin_round(versions())
     # No task group: the caller may take each item in a task of its own.
-    restoring = asyncio.create_task(restorer.restore(partial(selected, contents, selection)))
+    restoring = asyncio.create_task(restorer.restore(versions))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
-    found = False
+    found = not is_first
     try:
         while (restored := await done.get()) is not None:
             found = True
+            if prefetcher and isinstance(restored.error, PostponedError):
+                prefetcher.postponed.append(restored.version)
+                continue
+            if prefetcher:
+                await prefetcher.settle(restored.version)
             if origins:
                 await origins.add(restored)
             yield _result_of(restored)
@@ -183,12 +207,10 @@ async def get_folder(
         raise nothing_under(selection.key)
 
 
-async def _begin_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins:
+async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins:
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = await connection.contents() if connection.view else shown
-    origins = RestoredOrigins(journal, current, order, connection.home.node, connection.workers)
-    await origins.begin()
-    return origins
+    return RestoredOrigins(journal, current, order, connection.home.node, connection.workers)
 
 
 def _result_of(restored: Restored) -> FetchedDetails | FailedFile:

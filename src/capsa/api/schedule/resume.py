@@ -7,6 +7,7 @@ import stat
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace as with_fields
+from functools import partial
 from pathlib import Path
 from shlex import quote
 from typing import Final
@@ -14,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.backup.choice import NAMED_MAX, Later, find_later, last_whole
+from capsa.api.backup.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
@@ -59,11 +61,60 @@ async def restore_backup(
     key: str,
     folder: str | os.PathLike[str] | None = None,
     progress: Callable[[Restoration], None] = lambda restoration: None,
+    *,
+    wait: bool = False,
+    on_wait: OnWait = ignore_waiting,
+    on_prefetch: OnPrefetch = ignore_prefetch,
 ) -> Restoration:
     """Restore the last whole backup of a paused folder, by default to its old place; a repeat continues.
 
-    Nothing that is there is overwritten, and a file that fails does not stop the rest.
+    Nothing that is there is overwritten, and a file that fails does not stop the rest. Holders that are offline
+    are handled as in `HolderVisits`.
     """
+    visits = HolderVisits(connection, key, wait=wait, on_wait=on_wait, on_prefetch=on_prefetch)
+    await (visits.spool_beside(Path(folder)) if folder else visits.spool_in(connection.home.root))
+    contents, done = await visits.plan(partial(_plan_restore, connection, key, folder))
+    key, place = done.key, Path(done.folder)
+
+    def count(size: int, files: int = 0) -> None:
+        nonlocal done
+        progress(done := replace(done, size=min(done.size + size, done.size_total), files=done.files + files))
+
+    count(0)
+    if not done.files_total:
+        return done
+    real, shown = without_links(place), with_fields(connection, view=contents)
+
+    async def write_round() -> None:
+        nonlocal done
+        results = get_folder(
+            shown,
+            (key,),
+            real.parent,
+            name=real.name,
+            overwrite=False,
+            all_links=True,
+            prefetcher=visits.blocks,
+            progress=count,
+        )
+        async with aclosing(results):
+            async for result in results:
+                if isinstance(result, FailedFile):
+                    named = (
+                        (f"{result.key} is not restored: {result.error.message}",) if done.failed < NAMED_MAX else ()
+                    )
+                    done = replace(done, failed=done.failed + 1, notes=(*done.notes, *named))
+                count(0, not isinstance(result, FailedFile) and result.is_counted)
+
+    await visits.spool_beside(real)
+    await visits.write(contents, key, write_round)
+    return done
+
+
+async def _plan_restore(
+    connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None
+) -> tuple[tuple[Contents, Restoration], Choice]:
+    """Return the files of a paused folder that are to be restored, and their totals."""
     backup = (await _find(connection, key, "paused"))[0]
     key, place = backup.shown.key, _place(backup, folder)
     snapshot, later = await _choose(connection, backup)
@@ -73,23 +124,7 @@ async def restore_backup(
     async for version in selected(contents, Selection(key)):
         files, size = files + (not version.is_folder_metadata), size + version.size
     done = replace(done, files_total=files, size_total=size, notes=tuple(_choice_notes(backup, snapshot, later)))
-
-    def count(size: int, files: int = 0) -> None:
-        nonlocal done
-        progress(done := replace(done, size=min(done.size + size, done.size_total), files=done.files + files))
-
-    count(0)
-    if not files:
-        return done
-    real, shown = without_links(place), with_fields(connection, view=contents)
-    results = get_folder(shown, (key,), real.parent, name=real.name, overwrite=False, all_links=True, progress=count)
-    async with aclosing(results):
-        async for result in results:
-            if isinstance(result, FailedFile):
-                named = (f"{result.key} is not restored: {result.error.message}",) if done.failed < NAMED_MAX else ()
-                done = replace(done, failed=done.failed + 1, notes=(*done.notes, *named))
-            count(0, not isinstance(result, FailedFile) and result.is_counted)
-    return done
+    return (contents, done), Choice.FALLBACK if snapshot and snapshot is not backup.snapshots[0] else Choice.NEWEST
 
 
 async def resume_backup(

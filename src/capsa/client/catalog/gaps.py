@@ -34,6 +34,10 @@ class GapLog:
         """Return the gaps that any reader met since `mark` had this value."""
         return [gap for met, gap in self._met.values() if met > mark]
 
+    def forget(self) -> None:
+        """Forget the gaps that were met: the only reader of this link reads the catalog again."""
+        self._met.clear()
+
     def add_pruned(self, pages: dict[BlockId, Page]) -> None:
         """Keep pruned pages, in place of the oldest."""
         old = [block for block in self.pruned if block not in pages]

@@ -43,6 +43,10 @@ class NothingComesError(UnreachableError):
     """A block could not be reached, and no other arrived meanwhile: the connection is to blame, not the block."""
 
 
+class PostponedError(UnreachableError):
+    """A block is left for a later visit of its holder, so waiting for it now is of no use."""
+
+
 class PatientBlocks:
     """Waits for blocks that cannot be reached."""
 
@@ -69,7 +73,7 @@ class PatientBlocks:
         while True:
             try:
                 found = await self._blocks.fetch(block, size)
-            except LostConnectionError:
+            except (LostConnectionError, PostponedError):
                 raise
             except UnreachableError as error:
                 if failed_at is None:

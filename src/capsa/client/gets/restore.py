@@ -23,7 +23,14 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.attributes import AttributeRules, Outfit
-from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
+from capsa.client.gets.blocks import (
+    PATIENCE_SECONDS,
+    LastingBlocks,
+    ManyBlocks,
+    NothingComesError,
+    PatientBlocks,
+    PostponedError,
+)
 from capsa.client.gets.group_commit import FileCommitter, SmallFile
 from capsa.client.gets.reader import FileReader, open_part
 from capsa.client.gets.target_file import PartFile, part_name
@@ -212,6 +219,7 @@ class Restorer:
         self._tree, self._seen = TargetTree(order.target), TargetTree(order.target)
         self._committer = FileCommitter(self._tree, workers)
         self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
+        self._has_postponed = False
         self._linked: dict[tuple[bytes, bytes, int], asyncio.Future[RestorePath | None]] = {}
         """Of files with several names, by what these have in common: where the last one so far was restored."""
         self._under_way: dict[str, asyncio.Future[RestorePath | None]] = {}
@@ -262,6 +270,8 @@ class Restorer:
             async with asyncio.TaskGroup() as files:
                 async for some in abatched(pack_by_pack(found, self._following), _LOOK_AT_ONCE):
                     await self._begin(some, files)
+        if self._has_postponed:
+            return  # unfinished folders stay writable, and no backup takes their missing files for deleted
         async for some in abatched(later_pass(None), _LOOK_AT_ONCE):  # last, since new files change a folder's time
             await self._finish_folders(some)
 
@@ -282,12 +292,14 @@ class Restorer:
 
     async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:
         """Set the times and permissions of folders."""
-        blocks = await self._blocks.fetch_several([folder.root for folder in folders if not folder.packing])
+        plain = [folder for folder in folders if not folder.packing and self._attributes(folder) is None]
+        blocks = await self._blocks.fetch_several([folder.root for folder in plain])
         renews = self._order.renews
         for folder in folders:
             try:
-                place, root = self._place(folder), await self._reader.open(folder.cap, blocks.get(folder.cap.root))
-                outfit = self._outfit(folder, root.mode)
+                place, outfit = self._place(folder), self._outfit(folder, 0)
+                if outfit.attributes is None:  # else they have the mode, and no holder is needed
+                    outfit.mode = (await self._reader.open(folder.cap, blocks.get(folder.cap.root))).mode
                 await self._workers.run(Lane.DISK, partial(self._tree.finish_folder, overwrite=renews), place, outfit)
                 if outfit.lacking:
                     self._order.report(Restored(folder, self._tree.path_of(place), lacking=tuple(outfit.lacking)))
@@ -364,6 +376,7 @@ class Restorer:
             new = await self._bring(version, place, outfit, there, block, first)
         except CapsaError as error:
             self._order.report(Restored(version, path, error=error))
+            self._has_postponed |= isinstance(error, PostponedError)
             if isinstance(error, NoSpaceError | NothingComesError | LostConnectionError):
                 raise
         else:

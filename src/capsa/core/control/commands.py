@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
-from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status
+from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status, visits
 from capsa.core.control.status import Away
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
@@ -32,6 +32,7 @@ from capsa.core.messages import (
     Indexes,
     Message,
     OldHeads,
+    Parts,
     Replies,
     Sizes,
     Text,
@@ -546,6 +547,10 @@ _REPLIES: Replies = {
     packs.FindPieces: packs.PiecesFound,
     packs.NotePieces: Done,
     packs.ForgetPieces: Done,
+    visits.TellPresence: visits.Presence,
+    visits.ListPartsAt: Parts,
+    visits.FetchPartAt: Got,
+    visits.FetchOnline: Got,
     TellChain: ChainReply,
     ChangeChain: Done,
     Leave: LeaveReply,

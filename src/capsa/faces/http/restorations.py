@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Final, Literal
+from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api import AsyncClient
+from capsa.api.backup.visits import OnWait
 from capsa.api.results import Restoration
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import last_part
@@ -22,6 +23,7 @@ from capsa.errors import BusyError, CapsaError, NotFoundError
 
 _log = logging.getLogger(__name__)
 _JOBS_MAX: Final = 1000
+_Work: TypeAlias = Callable[[OnWait], Awaitable[None]]
 
 
 class RestoreJob(Struct, frozen=True):
@@ -32,6 +34,8 @@ class RestoreJob(Struct, frozen=True):
     progress: Restoration | None = None
     notes: tuple[str, ...] = ()
     problem: str = ""
+    waiting_for: tuple[str, ...] = ()
+    """The names of the offline computers that a running job waits for."""
 
     @property
     def is_active(self) -> bool:
@@ -43,12 +47,13 @@ class Restorations:
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
-        self._waiting: asyncio.Queue[tuple[str, Callable[[], Awaitable[None]]]] = asyncio.Queue()
+        self._waiting: asyncio.Queue[tuple[str, _Work]] = asyncio.Queue()
+        self._tasks: dict[str, asyncio.Task[None]] = {}
         self.jobs: dict[str, RestoreJob] = {}
         self.places: dict[str, Path] = {}
         """Where paused folders go, if the owner chose that."""
 
-    async def begin(self, key: str, into: Path | None = None) -> RestoreJob:
+    async def begin(self, key: str, into: Path | None = None, *, wait: bool = False) -> RestoreJob:
         """Have a paused folder brought back, unless that is under way; `NotFoundError` if none has this key."""
         if not any((folder.key, folder.state) == (key, "paused") for folder in (await self._client.backups()).folders):
             raise NotFoundError(f"No paused backup is called {key!r}.", "List the backups first.")
@@ -56,15 +61,15 @@ class Restorations:
             return self.jobs[key]
         if into is not None:
             self.places[key] = into / plain(last_part(key))
-        return self._add(key, partial(self._bring_back, key))
+        return self._add(key, partial(self._bring_back, key, wait))
 
-    def restore(self, key: str, at: str | None, into: Path | None) -> RestoreJob:
+    def restore(self, key: str, at: str | None, into: Path | None, *, wait: bool = False) -> RestoreJob:
         """Have a file or folder restored into a folder, or to where it came from; `BusyError` while it is."""
         if key in self.jobs and self.jobs[key].is_active:
             raise BusyError(f"{key} is being restored already.", "Wait until that is done.")
-        return self._add(key, partial(self._restore, key, at, into))
+        return self._add(key, partial(self._restore, key, at, into, wait))
 
-    def _add(self, key: str, work: Callable[[], Awaitable[None]]) -> RestoreJob:
+    def _add(self, key: str, work: _Work) -> RestoreJob:
         if len(self.jobs) >= _JOBS_MAX:
             self.jobs = {name: job for name, job in self.jobs.items() if job.is_active}
         if len(self.jobs) >= _JOBS_MAX:
@@ -73,33 +78,56 @@ class Restorations:
         self._waiting.put_nowait((key, work))
         return self.jobs[key]
 
-    async def run(self) -> None:
-        """Do the jobs until cancelled."""
-        while True:
-            key, work = await self._waiting.get()
-            try:
-                self._note(key, state="running")
-                await work()
-            except CapsaError as error:
-                self._note(key, state="failed", problem=plain_message(f"{error.message} {error.hint}"))
-            except Exception:  # noqa: BLE001 - the page and the other folders go on
-                _log.exception("a folder was not brought back")
-                self._note(key, state="failed", problem="Something went wrong in the node. Its log says what.")
+    def stop_waiting(self, key: str) -> RestoreJob:
+        """End a job that waits for holders, and keep its progress; `NotFoundError` if none with this key waits."""
+        if key not in self.jobs or not self.jobs[key].waiting_for:
+            raise NotFoundError(f"No restore of {key!r} waits for other computers.", "List the restores first.")
+        self._tasks.pop(key).cancel()
+        self._note(key, state="failed", waiting_for=(), problem="The restore was stopped. Start it again to continue.")
+        return self.jobs[key]
 
-    async def _bring_back(self, key: str) -> None:
+    async def run(self) -> None:
+        """Do the jobs until cancelled. One that waits for a holder lets the next begin, so that all use each visit."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                key, work = await self._waiting.get()
+                self._tasks = {name: task for name, task in self._tasks.items() if not task.done()}
+                self._tasks[key] = group.create_task(self._do(key, work, next_may_begin := asyncio.Event()))
+                await next_may_begin.wait()
+
+    async def _do(self, key: str, work: _Work, next_may_begin: asyncio.Event) -> None:
+        def on_wait(names: Sequence[str]) -> None:
+            self._note(key, waiting_for=tuple(names))
+            next_may_begin.set()
+
+        try:
+            self._note(key, state="running")
+            await work(on_wait)
+        except CapsaError as error:
+            self._note(key, state="failed", waiting_for=(), problem=plain_message(f"{error.message} {error.hint}"))
+        except Exception:  # noqa: BLE001 - the page and the other folders go on
+            _log.exception("a folder was not brought back")
+            self._note(key, state="failed", problem="Something went wrong in the node. Its log says what.")
+        next_may_begin.set()
+
+    async def _bring_back(self, key: str, wait: bool, on_wait: OnWait) -> None:
         place = self.places.get(key)
-        restored = await self._client.restore_backup(key, place, progress=lambda now: self._note(key, progress=now))
+        restored = await self._client.restore_backup(
+            key, place, progress=lambda now: self._note(key, progress=now), wait=wait, on_wait=on_wait
+        )
         self._note(key, progress=restored, notes=tuple(map(plain_message, restored.notes)))
         resumed = await self._client.resume_backup(key, place)
         self._note(key, state="done", notes=tuple(map(plain_message, (*restored.notes, *resumed.notes))))
 
-    async def _restore(self, key: str, at: str | None, into: Path | None) -> None:
+    async def _restore(self, key: str, at: str | None, into: Path | None, wait: bool, on_wait: OnWait) -> None:
         def count(size: int) -> None:
             before = self.jobs[key].progress or Restoration(key, "", None)
             self._note(key, progress=replace(before, size=before.size + size))
 
         home = into is None
-        done = await self._client.restore_folder(key, into, in_place=home, at=at, overwrite=home, progress=count)
+        done = await self._client.restore_folder(
+            key, into, in_place=home, at=at, overwrite=home, progress=count, wait=wait, on_wait=on_wait
+        )
         made = done.snapshot.created if done.snapshot else None
         notes = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
         notes += ["The newest backup is not whole, so an earlier one was used."] if done.newer else []

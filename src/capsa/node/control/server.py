@@ -10,6 +10,7 @@ from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
 from capsa.core.control.claims import Adopt, TakeBack
 from capsa.core.control.copies import Evict, Rescue
+from capsa.core.control.visits import FetchOnline
 from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
 from capsa.core.messages import Got, Message
@@ -33,6 +34,7 @@ from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
 from capsa.node.control.verification import Verifier
+from capsa.node.control.visits import VisitHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
@@ -95,6 +97,7 @@ class CommandHandlers(Component):
             c.End: self._end,
             c.Fetch: self._fetch,
             FetchElsewhere: self._fetch_elsewhere,
+            FetchOnline: self._fetch_online,
             c.FetchSeveral: self._fetch_several,
             **self._catalog.handlers,
             **self._puts.handlers,
@@ -109,6 +112,7 @@ class CommandHandlers(Component):
             **GradeHandlers(context, peers, replication, maintenance, self._catalog).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,
+            **VisitHandlers(context, peers).handlers,
             **peers.publications.handlers,
             **(peers.mapper.handlers if peers.mapper else {}),
             **maintenance.collector.handlers,
@@ -180,6 +184,11 @@ class CommandHandlers(Component):
         async with self._pacer.fetching(message.size):
             near = set(self._peers.links.within_reach())  # else each block would wait for the nodes that are off
             return Got(), (await self._fetcher.fetch_remote(BlockId(message.id), message.size, among=near),)
+
+    async def _fetch_online(self, session: Session, message: FetchOnline, payload: memoryview) -> Answer:
+        async with self._pacer.fetching(message.size):
+            online = set(self._peers.links.within_reach())
+            return Got(), (await self._fetcher.fetch(BlockId(message.id), size=message.size, among=online),)
 
     async def _fetch_several(self, session: Session, message: c.FetchSeveral, payload: memoryview) -> Answer:
         return several(await self._fetcher.fetch_several([BlockId(block) for block in message.ids]))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 from msgspec.structs import asdict
@@ -15,7 +16,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.get import FolderReport, add_attribute_options
 from capsa.faces.cli.commands.snapshots import names_of_devices, snapshot_as_json
@@ -30,7 +31,8 @@ from capsa.faces.cli.start import at_home
 EXPLANATION: Final = (
     "Brings back the newest complete snapshot, or the one of --at, with links, times, permissions, owners and "
     "attributes. With -o DIR it lands in DIR/NAME. In a folder that exists, only what differs is fetched; run an "
-    "interrupted restore again to continue.\n\n"
+    "interrupted restore again to continue. The computers that hold the copies need not be online together: each "
+    "run fetches all that is reachable, and --wait continues whenever another one is back.\n\n"
     "Files that differ are replaced only with --overwrite. Extra files are named, and deleted only with --delete, "
     "which spares what the backup excluded or could not read. Before either, capsa shows the counts, asks, and "
     f"stores the old files under {SAVED}/.\n\n"
@@ -55,6 +57,7 @@ def add_options(parser: ArgumentParser) -> None:
     add("--overwrite", action="store_true", help="replace files that differ")
     add("--delete", action="store_true", help="delete files in the folder that it did not have")
     add("--dry-run", action="store_true", help="show what would be done, and do nothing")
+    add("--wait", action="store_true", help="wait for holders that are offline, and continue when they are back")
     add("--yes", action="store_true", help="do not ask before overwriting or deleting")
     add("--no-backup", action="store_true", help="do not store what is overwritten or deleted")
     add_attribute_options(parser)
@@ -73,6 +76,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         delete=options.delete,
         backup=not options.no_backup,
         dry_run=options.dry_run,
+        wait=options.wait,
         numeric_ids=options.numeric_ids,
         privileged=options.privileged,
     )
@@ -91,6 +95,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 progress.end()
                 files.add(file)
 
+            visits = VisitReport(connection, screen, progress)
             done = await restore_folder(
                 connection,
                 options.stored,
@@ -99,6 +104,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 confirm=confirm,
                 report=report,
                 progress=progress,
+                on_wait=visits.waiting,
+                on_prefetch=visits.prefetching,
             )
     snapshots: dict[str, object] = {"pinned": [*map(snapshot_as_json, done.pinned)]}
     snapshots |= {name: (one := getattr(done, name)) and snapshot_as_json(one) for name in ("snapshot", "newer")}
@@ -117,6 +124,36 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     if done.saved:
         screen.note(safe_line(f"The old files are stored as {done.saved}, until you remove them with 'capsa rm -r'."))
     return Exit.FAILED if done.failed else Exit.DONE
+
+
+class VisitReport:
+    """Says what a restore does about holders that are offline."""
+
+    def __init__(self, connection: HomeConnection, screen: Screen, progress: Progress) -> None:
+        self._gaps = connection.link.gaps
+        self._screen = screen
+        self._progress = progress
+        self._named: Sequence[str] = ()
+        self._explained = set[bool]()
+
+    def prefetching(self, folder: Path, everything: bool) -> None:
+        """Explain once why blocks are downloaded while no file is written."""
+        if everything not in self._explained:
+            self._explained.add(everything)
+            why = "A part of the list of files is" if everything else "Some blocks are"
+            what = "all your reachable data" if everything else "the other blocks"
+            self._progress.clear()
+            self._screen.note(safe_line(f"{why} offline. Fetching {what} into {path_as_text(str(folder))}."))
+
+    def waiting(self, names: Sequence[str]) -> None:
+        """Name the computers that the restore waits for, whenever these change."""
+        if not names:
+            self._gaps.forget()  # only those that remain after the visit decide the exit status
+        elif names != self._named:
+            self._named = names
+            self._progress.clear()
+            self._screen.document({"waiting_for": names})
+            self._screen.note(safe_line(f"Waiting for {join(names)}. Ctrl-C stops, and keeps the progress."))
 
 
 async def _name_maker(connection: HomeConnection, plan: RestoreSummary) -> str:

@@ -15,6 +15,7 @@ from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_bac
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import UsageError
+from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, safe_line
@@ -36,6 +37,7 @@ EXAMPLES: Final = (
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("key", nargs="?", metavar="KEY", help="a paused backup; default: list all")
     parser.add_argument("--restore", action="store_true", help="first restore the folder from its last whole backup")
+    parser.add_argument("--wait", action="store_true", help="with --restore: wait for holders that are offline")
     parser.add_argument("--folder", type=expanded, metavar="PATH", help="the folder here; default: its old place")
     parser.add_argument("--anyway", action="store_true", help="resume although the folder lacks files")
     parser.add_argument("--dismiss", action="store_true", help="do not resume it, and stop listing it")
@@ -47,6 +49,8 @@ async def main(options: Namespace, screen: Screen) -> None:
     resumes = options.restore or options.anyway or options.folder is not None
     if options.key is None and (resumes or options.dismiss):
         raise UsageError("No backup was named.", "'capsa resume' lists them.")
+    if options.wait and not options.restore:
+        raise UsageError("--wait applies only to a restore.", "Add --restore.")
     if options.dismiss and resumes:
         raise UsageError("--dismiss neither restores nor resumes.", "Leave out the other options.")
     async with at_home(options, keys=True, members=True) as connection:
@@ -80,7 +84,16 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
 
         progress.begin(options.key)
         async with progress.watching(connection):
-            done = await restore_backup(connection, options.key, options.folder, show)
+            report = VisitReport(connection, screen, progress)
+            done = await restore_backup(
+                connection,
+                options.key,
+                options.folder,
+                show,
+                wait=options.wait,
+                on_wait=report.waiting,
+                on_prefetch=report.prefetching,
+            )
     screen.document(done)
     made = f", as of {show_moment(done.made.timestamp())}" if done.made else ""
     files = f"{done.files:,} of {count_of(done.files_total, 'file')}"

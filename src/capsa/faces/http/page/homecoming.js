@@ -7,6 +7,7 @@ import { ask, button, h, notify, notifyProblem } from "./dom.js";
 import { icon as draw } from "./icons.js";
 import { lossLines } from "./loss.js";
 import { allowUnattended } from "./passphrase.js";
+import { waitLines } from "./restore.js";
 import { openTheft } from "./shutting.js";
 import { ago, count, dayAndTime, size } from "./words.js";
 
@@ -67,7 +68,7 @@ export async function show(_place, main) {
       h("p", {}, left.length ? "Each comes back as it was at its last whole backup, and is then backed up as before. No file on this computer is overwritten."
         : own.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
       h("ul", { class: "items" }, own.map(folderRow)),
-      ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations"), { look: "primary", picture: "download" })),
+      ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
         "A backup needs your keys, and they lock again soon.", button("Let capsa open them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
       Object.entries(backups.on_problem).map(([name, command]) =>
@@ -90,6 +91,7 @@ export async function show(_place, main) {
       h("p", { class: "quiet" }, `${count(folder.files, "file")}, ${size(folder.size)}`, folder.last && `, as on ${dayAndTime(folder.last)}`),
       (job?.notes ?? []).map((note) => h("p", { class: "note" }, note)),
     ].flat();
+    if (job?.waiting_for.length) return h("li", {}, lines, waitLines(job));
     if (isActive(job)) {
       bars.set(folder.key, [h("progress", { "aria-label": folder.key }), h("p", { class: "quiet" })]);
       return h("li", {}, lines, bars.get(folder.key));
@@ -100,8 +102,9 @@ export async function show(_place, main) {
     return h("li", {}, lines, problem ? h("p", { class: "bad", role: "alert" }, problem) : null, h("p", { class: "actions" },
       button("Another place …", async () => {
         const into = await chooseLocal(`Bring ${folder.key} back into`, "Restore here");
-        if (into) await act([folder], "/local/backups/relocate", { into });
+        if (into) await act([folder], "/local/backups/relocate", { into, wait: true });
       }, { look: "plain" }),
+      job && button("Restore without waiting", () => act([folder], "/restorations"), { look: "plain" }),
       job?.progress && confirmed("Go on although files are missing?", "The folder is backed up as it is on this computer. If members are off, wait for them instead, and try again.", "Go on without them", "/backups/resume", { anyway: true }),
       confirmed(`Stop backing up ${folder.key}?`, "What is stored stays under Files. The folder is not brought back to this computer.", "Do not bring it back", "/backups/dismiss")));
   }
@@ -118,7 +121,7 @@ export async function show(_place, main) {
     if (active.length && !ended) timer = setTimeout(async () => {
       const told = await call("GET", "/restorations").catch(() => null); // the sentence on top says if the node is away
       if (told) jobs = new Map(told.restorations.map((job) => [job.key, job]));
-      if (active.every(({ key }) => isActive(jobs.get(key)))) follow();
+      if (active.every(({ key, waiting_for }) => isActive(jobs.get(key)) && `${waiting_for}` === `${jobs.get(key).waiting_for}`)) follow();
       else again();
     }, EVERY_MS);
   }

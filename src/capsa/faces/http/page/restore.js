@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { chooseLocal } from "./chooser.js";
-import { askForm, choice, h } from "./dom.js";
+import { askForm, button, choice, h, notifyProblem } from "./dom.js";
 import { count, dayAndTime, size } from "./words.js";
 
 // Restore what a `snapshot` shows, by default the newest. It can go `home` if it is backed up from this computer.
@@ -15,11 +15,19 @@ export async function openRestore(key, { home, snapshot }) {
     choice("radio", "where", "Into another folder", "No file on this computer is replaced.", { value: "other" }));
   const into = where === "other" ? await chooseLocal(`Restore ${key} into`, "Restore here") : null;
   if (where !== "home" && !into) return;
-  await call("POST", "/local/backups/restore", { key, at: made.id, into });
+  await call("POST", "/local/backups/restore", { key, at: made.id, into, wait: true });
   location.hash = "#/backups/";
 }
 
-export function jobLines({ state, progress, problem, notes }) {
+// Name the computers that a running restore waits for.
+export const waitLines = ({ key, waiting_for }) => [
+  h("p", {}, `Waiting for ${waiting_for.join(", ")} to come online. The restore then continues by itself. You may close this page.`),
+  button("Stop waiting", () => call("POST", "/restorations/stop", { key }).catch(notifyProblem), { look: "plain" }),
+];
+
+export function jobLines(job) {
+  if (job.waiting_for.length) return waitLines(job);
+  const { state, progress, problem, notes } = job;
   const line = {
     waiting: () => h("p", {}, "Waiting …"),
     running: () => h("p", {}, `${progress?.size ? `${size(progress.size)} so far` : "Comparing the files"}. You may close this page.`),

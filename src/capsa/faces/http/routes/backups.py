@@ -29,12 +29,14 @@ class LocalPath(Struct, frozen=True):
 class Restoring(Struct, frozen=True):
     """A file or folder, as it was `at` a time or in its last backup; `into` a folder, or else to where it came from.
 
-    There, files that differ are stored first, and then replaced; elsewhere they stay. Nothing is deleted.
+    There, files that differ are stored first, and then replaced; elsewhere they stay. Nothing is deleted. With `wait`,
+    the job waits for holders that are offline.
     """
 
     key: str
     at: str | None = None
     into: str | None = None
+    wait: bool = False
 
 
 class Relocating(Struct, frozen=True):
@@ -42,6 +44,7 @@ class Relocating(Struct, frozen=True):
 
     key: str
     into: str
+    wait: bool = False
 
 
 @routes.add("GET", "/api/v1/local/folders", local=True)
@@ -85,10 +88,12 @@ async def confirm_changes(call: Call) -> None:
 async def restore_to_disk(call: Call, body: Restoring) -> RestoreJob:
     """Restore a file or a folder to this computer."""
     await call.connection()  # locked keys are to be answered with 423, not with a job that fails
-    return restorations_of(call).restore(body.key, body.at, None if body.into is None else typed_folder(body.into))
+    return restorations_of(call).restore(
+        body.key, body.at, None if body.into is None else typed_folder(body.into), wait=body.wait
+    )
 
 
 @routes.add("POST", f"{_BACKUPS}/relocate", status=202, local=True)
 async def relocate_backup(call: Call, body: Relocating) -> RestoreJob:
     """Restore a paused folder to another place, then resume its backup."""
-    return await restorations_of(call).begin(body.key, typed_folder(body.into))
+    return await restorations_of(call).begin(body.key, typed_folder(body.into), wait=body.wait)

@@ -37,6 +37,13 @@ class Folder(Struct, frozen=True):
     key: str
 
 
+class PausedFolder(Struct, frozen=True):
+    """A paused folder, by its key. With `wait`, its restore waits for holders that are offline."""
+
+    key: str
+    wait: bool = False
+
+
 class Resuming(Struct, frozen=True):
     """A backed-up folder, by its key; `anyway`: although files are missing in it."""
 
@@ -72,9 +79,15 @@ async def get_backups(call: Call) -> Backups:
 
 
 @routes.add("POST", _RESTORATIONS, status=202)
-async def restore_backup(call: Call, body: Folder) -> RestoreJob:
+async def restore_backup(call: Call, body: PausedFolder) -> RestoreJob:
     """Restore a paused folder, then resume its backup."""
-    return await restorations_of(call).begin(body.key)
+    return await restorations_of(call).begin(body.key, wait=body.wait)
+
+
+@routes.add("POST", f"{_RESTORATIONS}/stop")
+async def stop_restore(call: Call, body: Folder) -> RestoreJob:
+    """Stop a restore that waits for holders."""
+    return restorations_of(call).stop_waiting(body.key)
 
 
 @routes.add("GET", _RESTORATIONS)

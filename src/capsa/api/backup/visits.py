@@ -1,0 +1,199 @@
+"""Lead a restore through the visits of holders who are not online together: restore, prefetch, wait, and repeat."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from enum import Enum, auto
+from pathlib import Path
+from typing import Final, TypeAlias, TypeVar
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.catalog.contents import Contents
+from capsa.client.gets.prefetch import Prefetcher
+from capsa.client.gets.restore import selected
+from capsa.client.gets.spool import Spooled
+from capsa.client.puts.walk import shown
+from capsa.core.catalog.gaps import Gap
+from capsa.core.control.status import NamedNode
+from capsa.core.control.visits import Presence, TellPresence
+from capsa.core.files.restore_paths import PART_SUFFIX, Selection
+from capsa.core.ids import block_id, format_id
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, join
+from capsa.errors import LostConnectionError, NotFoundError, RefusedError, UnknownKindError, UnreachableError
+from capsa.runtime import Lane
+
+OnWait: TypeAlias = Callable[[Sequence[str]], None]
+"""Called with the names of the computers that a restore begins to wait for, and with none when it continues."""
+OnPrefetch: TypeAlias = Callable[[Path, bool], None]
+"""Called before blocks are fetched into a folder, with whether they are all of the owner's blocks."""
+
+_POLL_SECONDS: Final = 2.0
+_POLLS_MAX: Final = 300
+"""After so many polls a restore tries again although no node came: a transfer may have failed, or space be free."""
+_T = TypeVar("_T")
+
+
+class Choice(Enum):
+    """Why a snapshot was chosen, which decides whether a holder who is offline could change the choice."""
+
+    NAMED = auto()
+    NEWEST = auto()
+    """The newest, or the newest at some time, in the part of the catalog that can be read."""
+    FALLBACK = auto()
+    """A newer one has files that cannot be read now."""
+
+
+def ignore_waiting(names: Sequence[str]) -> None:
+    """Do nothing."""
+
+
+def ignore_prefetch(folder: Path, everything: bool) -> None:
+    """Do nothing."""
+
+
+async def ask_presence(connection: HomeConnection) -> Presence:
+    """Return which nodes are online; none at all while a node of an older capsa runs."""
+    with suppress(UnknownKindError):
+        return await connection.link.ask(TellPresence(), Presence)
+    return Presence()
+
+
+class HolderVisits:
+    """One restore. Unless it is to `wait`, it raises `UnreachableError` where it would, and a later run continues."""
+
+    def __init__(
+        self,
+        connection: HomeConnection,
+        name: str,
+        *,
+        wait: bool,
+        on_wait: OnWait,
+        on_prefetch: OnPrefetch = ignore_prefetch,
+    ) -> None:
+        """`name` is the key or path that is restored: it tells the spools of different restores apart."""
+        self._connection = connection
+        self._wait = wait
+        self._on_wait = on_wait
+        self._on_prefetch = on_prefetch
+        self._spool_name = f".{block_id(os.fsencode(name.rstrip('/'))).hex()[:16]}{PART_SUFFIX}"
+        self.blocks = Prefetcher(connection.link, connection.facts, connection.workers)
+        self._spool = self.blocks.spool
+        self._gaps: list[Gap] = []
+        self._is_uncertain = False
+        """Whether a holder who is offline may have a newer list of files than the one that is restored."""
+
+    async def spool_in(self, folder: Path) -> None:
+        """Keep prefetched blocks in this folder from now on."""
+        await self._connection.workers.run(Lane.SEAL, self._spool.add_folder, folder / self._spool_name)
+
+    async def spool_beside(self, path: Path) -> None:
+        """Keep prefetched blocks on the disk of the path that is restored."""
+        await self.spool_in(await self._connection.workers.run(Lane.SEAL, _writable_beside, path))
+
+    async def plan(self, read: Callable[[], Awaitable[tuple[_T, Choice]]]) -> _T:
+        """Return what `read` finds in the catalog and the snapshots, once their pages have been fetched.
+
+        A restore that does not wait goes on with an incomplete catalog, as all readers do.
+        """
+        visited = set[bytes]()
+        while True:
+            before, mark = await ask_presence(self._connection), self._connection.link.gaps.mark
+            try:
+                found, choice = await read()
+            except LostConnectionError:
+                raise
+            except UnreachableError:
+                if visited.issuperset(one.node for one in before.offline):
+                    raise
+            except (NotFoundError, RefusedError):
+                if not await self._may_learn_more(mark):
+                    raise
+            else:
+                self._is_uncertain = await self._may_learn_more(mark, choice)
+                if not (self._is_uncertain and self._wait):
+                    self._gaps = self._connection.link.gaps.since(mark)
+                    self._is_uncertain &= bool(self._gaps)  # else nothing tells the user to run it again
+                    return found
+            visited |= await self._prefetch(before)
+            await self._await_visit(before, "The list of files cannot be read yet")
+
+    async def write(self, contents: Contents, key: str, write_round: Callable[[], Awaitable[None]]) -> None:
+        """Call `write_round`, which restores a key of the `contents` by way of `blocks`, until no file is postponed."""
+        visited = set[bytes]()
+        while True:
+            for gap in self._gaps:  # they hold for the result, even if a visit has closed them since
+                self._connection.link.gaps.note(gap)
+            before = await ask_presence(self._connection)
+            await write_round()
+            if not (postponed := self.blocks.postponed):
+                break
+            problem = f"{count_of(len(postponed), 'file')} cannot be restored yet, such as {postponed[0].key}"
+            nodes = {*before.online, *(one.node for one in before.offline)}
+            if visited >= nodes:
+                raise UnreachableError(f"{problem}: every node was asked, and blocks are missing.", self._hint())
+            visited |= await self._prefetch(before, contents, key)
+            if self._is_uncertain:
+                await self._prefetch(before)
+            if not self.blocks.can_continue and not visited >= nodes:
+                await self._await_visit(before, problem)
+        if self._is_uncertain and await contents.is_folder(key):
+            await self._prefetch(before)
+        else:
+            await self._connection.workers.run(Lane.SEAL, self._spool.remove)
+
+    def _unvisited(self, presence: Presence) -> list[NamedNode]:
+        return [one for one in presence.offline if block_id(one.node) not in self._spool.stored[Spooled.VISIT]]
+
+    async def _may_learn_more(self, mark: int, choice: Choice = Choice.NEWEST) -> bool:
+        """Whether a holder may still bring something newer. The computers that wrote it may be lost for good."""
+        writers = {gap.device for gap in self._connection.link.gaps.since(mark)}
+        writers |= (await self._connection.contents()).awaited
+        if choice is Choice.NAMED or (choice is Choice.NEWEST and not writers):
+            return False
+        return any(one.node not in writers for one in self._unvisited(await ask_presence(self._connection)))
+
+    async def _prefetch(self, presence: Presence, contents: Contents | None = None, key: str = "") -> set[bytes]:
+        if not presence.online:
+            return set()
+        self._on_prefetch(self._spool.folders[-1], contents is None)
+        versions = selected(contents, Selection(key)) if contents else None
+        visited = await self.blocks.prefetch(presence.online, versions)
+        for node in visited:
+            await self._connection.workers.run(Lane.SEAL, self._spool.write, Spooled.VISIT, node)
+        return visited
+
+    async def _await_visit(self, before: Presence, problem: str) -> None:
+        """Return when a node is online that was not `before`."""
+        presence = await ask_presence(self._connection)
+        if set(before.online).issuperset(presence.online):
+            awaited = self._unvisited(presence) or presence.offline
+            names = sorted(one.name or format_id(one.node)[:ID_SHOWN] for one in awaited) or ["the other nodes"]
+            if not self._wait:
+                raise UnreachableError(f"{problem}: waiting for {join(names)}.", self._hint())
+            self._on_wait(names)
+            for _ in range(_POLLS_MAX):
+                await asyncio.sleep(_POLL_SECONDS)
+                before, presence = presence, await ask_presence(self._connection)
+                if not set(before.online).issuperset(presence.online):
+                    break
+        self._on_wait(())
+
+    def _hint(self) -> str:
+        hint = "Run 'capsa verify'." if self._wait else "Run the command again when one is online, or add --wait."
+        if self.blocks.lacks_space:
+            hint += " The disk is too full to keep all reachable blocks: free some space to need fewer visits."
+        if any(self._spool.stored.values()):
+            hint += f" The progress is kept in {shown(str(self._spool.folders[-1]))}; delete it to give up."
+        return hint
+
+
+def _writable_beside(path: Path) -> Path:
+    """Return a path's parent, or the path itself if the parent is on another disk or cannot be written."""
+    with suppress(OSError):
+        if path.is_dir() and not path.is_symlink() and (path.is_mount() or not os.access(path.parent, os.W_OK)):
+            return path
+    return path.parent

@@ -1,0 +1,268 @@
+"""Fetch the blocks that a restore will need from the holders that are online now, and serve them when it does.
+
+The pages that name a file's blocks may be at a holder who comes later. So blocks are found through the owner's claims,
+which list them without any key. Files are identified by their root blocks here: the files of a pack share one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from capsa.client.gets.blocks import PatientBlocks, PostponedError
+from capsa.client.gets.spool import Spool, Spooled
+from capsa.client.link import HomeLink
+from capsa.client.pack_cache import PackCache
+from capsa.client.puts.jobs import Progress
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import read_attributes
+from capsa.core.claims import ClaimItem, ClaimPart
+from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.control.claims import BinHolders
+from capsa.core.control.commands import Greeted
+from capsa.core.control.status import HoldersReply
+from capsa.core.control.visits import FetchOnline, FetchPartAt, ListPartsAt, Presence, TellPresence
+from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
+from capsa.core.files.pages import Kind
+from capsa.core.hash_set import HashSet
+from capsa.core.ids import BlockId, ClaimId, NetworkId
+from capsa.core.messages import LIST_MAX, Got, Parts
+from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.runtime import Lane, Workers, concurrently
+
+POSTPONED: Final = "A block of this file is on no node that is online."
+_AT_ONCE: Final = 8
+_LISTING_SECONDS: Final = 600.0
+"""How long one node is asked for its claims: a lying node can list them without end."""
+_SPOOL_PERCENT: Final = 95
+"""How much of the free space the spool and the largest missing file may take together."""
+
+
+class Prefetcher:
+    """The block source of one restore, which takes one round for each visit of a holder."""
+
+    def __init__(self, link: HomeLink, facts: Greeted, workers: Workers) -> None:
+        self._link = link
+        self._facts = facts
+        self._workers = workers
+        self._patient: PatientBlocks | None = PatientBlocks(link)
+        """Bridges short interruptions, until a holder has turned out to be offline."""
+        self._packs = PackCache()
+        self._unreachable = set[BlockId]()
+        self._settled = HashSet()
+        self._settled_size = self._reported_size = 0
+        self._reread = set[BlockId]()
+        """The root blocks that a later run reads even if their files exist, for permissions or the target of a link."""
+        self._blocks_of: dict[BlockId, set[BlockId]] = {}
+        self._files_left = Counter[BlockId]()
+        self._roots_using = Counter[BlockId]()
+        self.spool = Spool()
+        self._spooled = self.spool.stored[Spooled.BLOCK]
+        self.rounds = 0
+        self.postponed: list[VersionEntry] = []
+        """The files of the last round that need a holder who is offline."""
+        self.lacks_space = False
+
+    # --- while files are written
+
+    async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:
+        """Return a block; `PostponedError` if only nodes that are offline can have it."""
+        if self._patient is None or block in self._spooled:
+            return await self._packs.fetch(block, partial(self._fetch, block, size))
+        return await self._fetch(block, size)  # the link caches packs
+
+    async def _fetch(self, block: BlockId, size: int) -> memoryview:
+        if block in self._spooled and (data := await self._workers.run(Lane.SEAL, self._read, block)):
+            return memoryview(data)
+        try:
+            if block not in self._unreachable:
+                return await (self._patient.fetch if self._patient else self._fetch_online)(block, size)
+        except LostConnectionError:
+            raise
+        except UnreachableError:
+            self._patient = None
+            self._unreachable.add(block)
+        raise PostponedError(POSTPONED)
+
+    def _read(self, block: BlockId) -> bytes | None:
+        return self.spool.read(Spooled.BLOCK, block)
+
+    async def _fetch_online(self, block: BlockId, size: int) -> memoryview:
+        return (await self._link.call(FetchOnline(block, size), Got))[1]
+
+    async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
+        """Return those small blocks that the node has at once."""
+        return await self._link.fetch_several([block for block in blocks if block not in self._spooled])
+
+    def counting_once(self, progress: Progress) -> Progress:
+        """Return the progress callback for the next round, which reports the beginnings of postponed files again."""
+        reached = self._settled_size
+
+        def count(size: int) -> None:
+            nonlocal reached
+            reached += size
+            progress(max(0, reached - self._reported_size))
+            self._reported_size = max(reached, self._reported_size)
+
+        return count
+
+    def is_due(self, version: VersionEntry) -> bool:
+        """Whether no earlier round has restored a version, or failed for good."""
+        return version.is_folder_metadata or version.key not in self._settled
+
+    async def begin_round(self, due: AsyncIterator[VersionEntry]) -> None:
+        """Count which spooled blocks these versions use, so that each is deleted after its last use."""
+        self.rounds, self.postponed = self.rounds + 1, []
+        self._unreachable.clear()
+        if not self._spooled:
+            return
+        claims, self._files_left = dict[ClaimId, BlockId](), Counter()
+        space = await self._workers.run(Lane.SEAL, self.spool.free_size)
+        async for version in due:
+            if _is_reread(version):
+                self._reread.add(version.root)
+            if not version.is_folder_metadata:
+                claims[version.claim] = version.root
+                self._files_left[version.root] += 1
+                space -= version.size
+        await self._collect_claims((await self._link.ask(TellPresence(), Presence)).online)
+        self._blocks_of = await self._workers.run(Lane.SEAL, self._blocks_by_root, claims)
+        self._roots_using = Counter(block for blocks in self._blocks_of.values() for block in blocks)
+        if space < 0:  # blocks of other files were fetched while the list of files could not be read
+            unneeded = self._spooled.keys() - self._roots_using.keys() - self._reread
+            await self._workers.run(Lane.SEAL, self.spool.discard, Spooled.BLOCK, unneeded)
+
+    async def settle(self, version: VersionEntry) -> None:
+        """Note that a version needs no further round, and delete the spooled blocks that no other one needs."""
+        if version.is_folder_metadata:
+            return
+        self._settled.add(version.key)
+        self._settled_size += version.size
+        if version.root in self._blocks_of:
+            self._files_left[version.root] -= 1
+            if not self._files_left[version.root]:
+                self._roots_using.subtract(blocks := self._blocks_of.pop(version.root))
+                unused = [block for block in blocks - self._reread if not self._roots_using[block]]
+                await self._workers.run(Lane.SEAL, self.spool.discard, Spooled.BLOCK, unused)
+
+    # --- between rounds
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether a block that the last round missed has arrived since."""
+        return any(block in self._spooled for block in self._unreachable)
+
+    async def prefetch(self, online: Sequence[bytes], versions: AsyncIterator[VersionEntry] | None) -> set[bytes]:
+        """Spool what the restore of these versions still needs; return the nodes that have given all that they have.
+
+        Without `versions`, the list of files cannot be read yet. Then any block of the owner may be needed, and they
+        are fetched into at most half of the free space.
+        """
+        visited = await self._collect_claims(online)
+        sizes, pages = await self._workers.run(Lane.SEAL, self._claimed_blocks)
+        free = await self._workers.run(Lane.SEAL, self.spool.free_size)
+        if versions is None:
+            space = (free - sum(size for block, size in sizes.items() if block in self._spooled)) // 2
+            for some in batched(pages, LIST_MAX):  # the node keeps them, since all commands read the catalog there
+                await self._link.ask(Gather(tuple(await self._locate(some))), Gathered)
+            wanted = sizes.keys() - pages
+        else:
+            space = free * _SPOOL_PERCENT // 100 - max((version.size for version in self.postponed), default=0)
+            claims = {version.claim: version.root for version in self.postponed}
+            wanted = {version.root async for version in versions if _is_reread(version)}
+            wanted.update(*(await self._workers.run(Lane.SEAL, self._blocks_by_root, claims)).values())
+        self.lacks_space = False
+        for some in batched([block for block in sizes if block in wanted and block not in self._spooled], LIST_MAX):
+            holders = await self._locate(some)
+            for blocks in batched(list(holders), _AT_ONCE):
+                if (space := space - sum(sizes[block] for block in blocks)) < 0:
+                    self.lacks_space = True
+                    return set()
+                await concurrently(self._spool_block(block, sizes[block]) for block in blocks)
+                visited.difference_update(*(holders[block] for block in blocks if block not in self._spooled))
+                now_online = (await self._link.ask(TellPresence(), Presence)).online
+                if versions is None and not set(online).issuperset(now_online):
+                    return set()  # the list of files may be readable now
+        return visited.intersection((await self._link.ask(TellPresence(), Presence)).online)
+
+    async def _spool_block(self, block: BlockId, size: int) -> None:
+        try:
+            data = await self._fetch_online(block, size)
+        except LostConnectionError:
+            raise
+        except (NotFoundError, UnreachableError):
+            return
+        await self._workers.run(Lane.SEAL, self.spool.write, Spooled.BLOCK, data)
+
+    async def _locate(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[bytes]]:
+        """Return the online holders of those blocks that the owner's node does not keep itself."""
+        holders = defaultdict[BlockId, set[bytes]](set)
+        for line in (await self._link.ask(BinHolders(tuple(blocks)), HoldersReply)).nodes:
+            for index in line.indexes:
+                holders[blocks[index]].add(line.node)
+        return {block: nodes for block, nodes in holders.items() if self._facts.node not in nodes}
+
+    # --- claims
+
+    async def _collect_claims(self, online: Sequence[bytes]) -> set[bytes]:
+        """Spool the claim parts of these nodes and of the owner's node; return the nodes that listed all theirs."""
+        complete = set()
+        for node in (self._facts.node, *online):
+            with suppress(CapsaError, TimeoutError):
+                async with asyncio.timeout(_LISTING_SECONDS):
+                    after = b""
+                    while digests := (await self._link.ask(ListPartsAt(node, after), Parts)).digests:
+                        for some in batched(digests, _AT_ONCE):
+                            await concurrently(self._spool_part(node, digest) for digest in some)
+                        after = digests[-1]
+                complete.add(node)
+        return complete
+
+    async def _spool_part(self, node: bytes, digest: bytes) -> None:
+        if digest not in self.spool.stored[Spooled.CLAIM_PART]:
+            with suppress(IntegrityError, NotFoundError):  # other holders may have an intact copy
+                signed = (await self._link.call(FetchPartAt(node, digest), Got))[1]
+                if ClaimPart.parse(signed, NetworkId(self._facts.network)).owner == self._facts.owner:
+                    await self._workers.run(Lane.SEAL, self.spool.write, Spooled.CLAIM_PART, signed)
+
+    def _claims(self) -> Iterator[ClaimItem]:
+        for digest in sorted(self.spool.stored[Spooled.CLAIM_PART]):
+            if signed := self.spool.read(Spooled.CLAIM_PART, digest):
+                yield from ClaimPart.parse(signed, NetworkId(self._facts.network)).items
+
+    def _claimed_blocks(self) -> tuple[dict[BlockId, int], list[BlockId]]:
+        """Return the size of each claimed block, and the blocks that may be pages of a catalog or a snapshot."""
+        sizes, pages = dict[BlockId, int](), set[BlockId]()
+        for item in self._claims():
+            sizes.update(zip(item.ids, item.sizes, strict=True))
+            if len(item.ids) == 1 and item.sizes[0] <= PAGE_BLOCK_SIZE_MAX:
+                pages.update(item.ids)
+        return sizes, sorted(pages)
+
+    def _blocks_by_root(self, claims: Mapping[ClaimId, BlockId]) -> dict[BlockId, set[BlockId]]:
+        """Return the blocks of the files that have these claims and root blocks.
+
+        Every other claim on such a root counts, too: a holder that was offline during a snapshot lacks its claims.
+        """
+        blocks = {root: {root} for root in claims.values()}
+        roots = defaultdict(set, {claim: {root} for claim, root in claims.items()})
+        for item in self._claims():
+            if named := blocks.keys() & item.ids:
+                roots[item.claim] |= named
+        for item in self._claims():  # again, since only one part of a large claim names the root
+            for root in roots.get(item.claim, ()):
+                blocks[root].update(item.ids)
+        return blocks
+
+
+def _is_reread(version: VersionEntry) -> bool:
+    """Whether a restore reads a version's root page even if the version is on the disk already."""
+    attributes = read_attributes(version)
+    if attributes is None:
+        return True
+    return not version.is_folder_metadata and (version.kind is not Kind.FILE or bool(attributes.special))

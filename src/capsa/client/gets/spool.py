@@ -1,0 +1,95 @@
+"""Keep the encrypted blocks of an unfinished restore in a hidden folder, until their files can be written.
+
+The folder is on the disk that is restored to, since the data directory may be on a much smaller one. Each file is named
+by the hash of its content and checked when it is read, so nothing is synced. All methods block, and run on a lane.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterable
+from contextlib import suppress
+from enum import StrEnum
+from pathlib import Path
+
+from capsa.core.ids import Buffer, block_id
+from capsa.core.messages import PAYLOAD_SIZE_MAX
+from capsa.errors import RefusedError, from_os_error
+
+
+class Spooled(StrEnum):
+    """What a spool stores; the values are the subfolders."""
+
+    BLOCK = "blocks"
+    CLAIM_PART = "claims"
+    VISIT = "visits"
+    """The id of a node from which everything was fetched."""
+
+
+class Spool:
+    """A content-addressed cache in one or more folders. It writes to the last one, which it creates when needed."""
+
+    def __init__(self) -> None:
+        self.folders: list[Path] = []
+        self.stored: dict[Spooled, dict[bytes, Path]] = {kind: {} for kind in Spooled}
+        """The subfolder of each file, by its hash."""
+
+    def add_folder(self, folder: Path) -> None:
+        """Use what an earlier run left in a folder, and write there from now on."""
+        self.folders = [*(other for other in self.folders if other != folder), folder]
+        for kind in Spooled if _is_ours(folder) else ():
+            subfolder = folder / kind
+            for path in subfolder.glob("*"):
+                with suppress(ValueError):
+                    self.stored[kind][bytes.fromhex(path.name)] = subfolder
+
+    def read(self, kind: Spooled, digest: bytes) -> bytes | None:
+        """Return a file's content; None if it is missing or damaged."""
+        with suppress(KeyError, OSError), (self.stored[kind][digest] / digest.hex()).open("rb") as file:
+            if block_id(data := file.read(PAYLOAD_SIZE_MAX)) == digest:
+                return data
+        self.discard(kind, [digest])
+        return None
+
+    def write(self, kind: Spooled, data: Buffer) -> None:
+        """Store a file; `NoSpaceError` on a full disk."""
+        folder, digest = self.folders[-1], block_id(data)
+        try:
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if not _is_ours(folder):
+                raise RefusedError(f"{folder} is a link, or not yours.", "Remove it, or restore to another place.")
+            (subfolder := folder / kind).mkdir(exist_ok=True)
+            (new := subfolder / f"{digest.hex()}.new").write_bytes(data)
+            new.replace(subfolder / digest.hex())
+        except OSError as error:
+            raise from_os_error(error, f"{folder} cannot be written", "Free space, or restore elsewhere.") from error
+        self.stored[kind][digest] = subfolder
+
+    def discard(self, kind: Spooled, digests: Iterable[bytes]) -> None:
+        """Delete those of these files that exist."""
+        for digest in digests:
+            with suppress(KeyError, OSError):
+                (self.stored[kind].pop(digest) / digest.hex()).unlink()
+
+    def free_size(self) -> int:
+        """Return the free bytes of the disk that is written to."""
+        for folder in self.folders[-1].absolute().parents:
+            with suppress(OSError):
+                return shutil.disk_usage(folder).free
+        return 0
+
+    def remove(self) -> None:
+        """Delete all folders. Their parents keep their times, since these may have just been restored."""
+        for folder in filter(_is_ours, self.folders):
+            with suppress(OSError):
+                parent = folder.parent.stat()
+                shutil.rmtree(folder)
+                os.utime(folder.parent, ns=(parent.st_atime_ns, parent.st_mtime_ns))
+
+
+def _is_ours(folder: Path) -> bool:
+    """Whether a folder exists, and no other user can have put links into it."""
+    with suppress(OSError):
+        return not folder.is_symlink() and folder.stat().st_uid == os.geteuid()
+    return False

@@ -1,0 +1,48 @@
+"""Messages by which a restore fetches from the holders that are online now, without waiting for the others."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from capsa.core.control.status import NamedNode
+from capsa.core.messages import LIST_MAX, Count, Id, Ids, Message
+
+
+class TellPresence(Message, frozen=True, array_like=True):
+    """Ask which other nodes are online. The reply is `Presence`."""
+
+    code = 270
+
+
+class Presence(Message, frozen=True, array_like=True):
+    """The other nodes of the network."""
+
+    code = 271
+    online: Ids = ()
+    offline: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)] = ()
+
+
+class ListPartsAt(Message, frozen=True, array_like=True):
+    """List the owner's claim parts on a node, which may be this one, `after` a digest. The reply is `Parts`."""
+
+    code = 272
+    node: Id
+    after: Annotated[bytes, Meta(max_length=32)] = b""
+
+
+class FetchPartAt(Message, frozen=True, array_like=True):
+    """Return a signed claim part from a node, unchecked. The reply is `Got`."""
+
+    code = 273
+    node: Id
+    digest: Id
+
+
+class FetchOnline(Message, frozen=True, array_like=True):
+    """Return a block of about this size as `Fetch` does, but dial no node that is offline. The reply is `Got`."""
+
+    code = 274
+    id: Id
+    size: Count = 0

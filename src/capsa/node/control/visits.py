@@ -1,0 +1,48 @@
+"""Tell a restore which nodes are online, and which of the owner's claim parts they have."""
+
+from __future__ import annotations
+
+from capsa.core.control.visits import FetchPartAt, ListPartsAt, Presence, TellPresence
+from capsa.core.ids import NodeId
+from capsa.core.messages import LIST_MAX, GetPart, Got, Inventory, Message, Parts
+from capsa.errors import LostConnectionError, ProtocolError, UnreachableError
+from capsa.net.rpc import Answer, Reply
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.members.node_lists import name_nodes
+from capsa.node.peers.stack import PeerStack
+
+
+class VisitHandlers(Component):
+    """Answers a restore whose holders are not online together."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        super().__init__(context)
+        self._members = peers.members
+        self._links = peers.links
+        self.handlers: Handlers = {TellPresence: self._presence, ListPartsAt: self._list, FetchPartAt: self._fetch}
+
+    async def _presence(self, session: Session, message: TellPresence, payload: memoryview) -> Answer:
+        others = set(self._members.others())
+        online = others.intersection(self._links.within_reach())
+        return Presence(tuple(sorted(online)[:LIST_MAX]), name_nodes(self._members, others - online)), ()
+
+    async def _list(self, session: Session, message: ListPartsAt, payload: memoryview) -> Answer:
+        if message.node == self._config.node:
+            digests = await self._storage.store.parts(self._config.owner)
+            return Parts(tuple(sorted(digest for digest in digests if digest > message.after)[:LIST_MAX])), ()
+        reply = await self._ask(NodeId(message.node), Inventory(message.after, self._config.owner))
+        if not isinstance(reply.body, Parts):
+            raise ProtocolError("A node sent an unexpected answer when asked for its claims.")
+        return reply.body, ()
+
+    async def _fetch(self, session: Session, message: FetchPartAt, payload: memoryview) -> Answer:
+        if message.node == self._config.node:
+            return Got(), (await self._storage.store.part(message.digest),)
+        return Got(), ((await self._ask(NodeId(message.node), GetPart(message.digest))).payload,)
+
+    async def _ask(self, node: NodeId, request: Message) -> Reply:
+        try:
+            return await (await self._links.session(node)).call(request, timeout=self._timing.transfer)
+        except LostConnectionError as error:  # the command would take it for the loss of its own node
+            raise UnreachableError(error.message) from None

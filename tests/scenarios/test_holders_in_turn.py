@@ -1,0 +1,285 @@
+"""Ben and Cat hold Ann's copies, and are never online together: restores, repairs and backups without a local copy."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+
+from capsa.api.backup.restore import restore_folder
+from capsa.api.backup.run import BackupOrder, back_up
+from capsa.api.members.revoke import revoke
+from capsa.client.gets.spool import Spool
+from capsa.core.schedule import DAY, FolderRule
+from capsa.errors import UnreachableError
+from capsa.testing.world.inspection import lose_store
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_previews import QUICK
+from tests.scenarios.test_shedding import FILM, MIB, Family, full
+
+pytestmark = pytest.mark.gate
+MIXED = {"film.mov": 8 * MIB, **{f"{number % 3}/note {number}": 200_000 for number in range(40)}}
+FILMS = {f"{number}.mov": 4 * MIB for number in range(6)}
+
+
+def tree(folder):
+    return {
+        path.relative_to(folder): (path.lstat().st_mode, path.lstat().st_mtime_ns, path.is_file() and path.read_bytes())
+        for path in folder.rglob("*")
+    }
+
+
+class Turns(Family):
+    def __init__(self, world, folder, names, copies):
+        super().__init__(world, folder / "homes", names, copies, "")
+        self.files, self.friends = {}, names.split()[1:]
+        self.docs, self.back = folder / "docs", folder / "back"
+        for name in names.split():
+            self.circle.change(name, segment_size=4 * MIB, preallocation=0)
+
+    async def back_up_folder(self, sizes):
+        for name, size in sizes.items():
+            (self.docs / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.docs / name).write_bytes(self.world.chance.randbytes(size))
+        await self.at("ann", back_up, BackupOrder(FolderRule(str(self.docs), "docs", local_copy="no")))
+
+    async def visit(self, name):
+        """Switch all other friends off, and then this one on."""
+        for other in self.friends:
+            if other != name and self.circle.host(other).running:
+                await self.circle.cut_power(other)
+        if not self.circle.host(name).running:
+            self.circle.start(name)
+        await asyncio.sleep(90)
+
+    async def lose_ann(self, via):
+        await self.circle.cut_power("ann")
+        await self.visit(via)
+        self.circle.add(self.circle.another("new", of="ann", via=via))
+        self.circle.change("new", timing=QUICK, capacity=0)
+        self.circle.start("new")
+        await asyncio.sleep(30)
+
+    def restore(self, name, on_wait=lambda names: None, progress=lambda size: None, **options):
+        return self.at(name, restore_folder, "docs", self.back, options, on_wait=on_wait, progress=progress)
+
+    def check_restored(self):
+        assert [path.name for path in self.back.iterdir()] == ["docs"]
+        assert tree(self.back / "docs") == tree(self.docs)
+
+    async def lose_store(self, name):
+        await self.circle.cut_power(name)
+        lose_store(self.circle.host(name))
+
+
+@pytest.fixture
+def among(tmp_path):
+    def run(names="ann ben cat", *, copies=1, seed=0):
+        def decorate(story):
+            async def main(world):
+                net = Turns(world, tmp_path, names, copies)
+                await net.circle.gather()
+                await story(net)
+
+            simulate(main, seed)
+
+        return decorate
+
+    return run
+
+
+@pytest.mark.parametrize("seed", [0, full(1)])
+@pytest.mark.parametrize("order", ["ben cat", full("cat ben"), full("dan ben cat")])
+@pytest.mark.parametrize("computer", ["new", full("ann")])
+def test_one_visit_of_each_holder_restores_a_folder_across_restarts(among, computer, order, seed):
+    first, *later = order.split()
+
+    @among(" ".join(["ann", *sorted(order.split())]), seed=seed)
+    async def story(net):
+        (net.docs / "empty").mkdir(parents=True)
+        (net.docs / "link").symlink_to("empty")
+        await net.back_up_folder(MIXED)
+        await (net.lose_ann(first) if computer == "new" else net.visit(first))
+        for name in later:
+            with pytest.raises(UnreachableError, match=f"waiting for .*{name}") as raised:
+                await net.restore(computer)
+            assert first not in raised.value.message
+            await net.circle.host(computer).restart()
+            await net.visit(name)
+        assert not (await net.restore(computer)).failed
+        net.check_restored()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("computer", ["new", "ann"])
+def test_a_waiting_restore_continues_by_itself_with_the_newest_snapshot(among, computer, seed):
+    @among(seed=seed)
+    async def story(net):
+        await net.back_up_folder({"film.mov": 5000})
+        await net.back_up_folder(MIXED)
+        await (net.lose_ann("ben") if computer == "new" else net.visit("ben"))
+        waits, sizes = asyncio.Queue(), []
+        restoring = asyncio.create_task(net.restore(computer, waits.put_nowait, sizes.append, wait=True))
+        assert "cat" in await waits.get()
+        await net.visit("cat")
+        done = restoring.result()
+        assert (done.restored, done.failed, sum(sizes)) == (len(MIXED), 0, sum(MIXED.values()))
+        net.check_restored()
+
+
+@pytest.mark.full
+def test_during_a_wait_backups_run_and_edits_are_not_overwritten(among):
+    @among()
+    async def story(net):
+        await net.back_up_folder({"film.mov": 10 * MIB})
+        await net.visit("ben")
+        (net.back / "docs").mkdir(parents=True)
+        (film := net.back / "docs/film.mov").write_text("old")
+        waits = asyncio.Queue()
+        restoring = asyncio.create_task(net.restore("ann", waits.put_nowait, wait=True, overwrite=True, delete=True))
+        await waits.get()
+        await asyncio.wait_for(net.back_up_folder({"later": 100}), 500)
+        for path in (film, net.back / "docs/added"):
+            path.write_text("edited")
+        await net.visit("cat")
+        assert restoring.result().failed == 1
+        assert film.read_text() == (net.back / "docs/added").read_text() == "edited"
+
+
+@pytest.mark.full
+def test_a_wait_ends_when_every_holder_was_asked_in_vain(among):
+    @among()
+    async def story(net):
+        await net.back_up_folder({"film.mov": 10 * MIB})
+        await net.lose_store("cat")
+        waits = asyncio.Queue()
+        restoring = asyncio.create_task(net.restore("ann", waits.put_nowait, wait=True))
+        await waits.get()
+        await net.visit("cat")
+        assert "every node was asked" in restoring.exception().message
+
+
+@pytest.mark.full
+def test_damaged_progress_is_fetched_again(among):
+    @among()
+    async def story(net):
+        await net.back_up_folder(FILMS)
+        await net.visit("ben")
+        with suppress(UnreachableError):
+            await net.restore("ann")
+        spooled = list(net.back.glob(".*/*/*"))
+        assert spooled
+        for path in spooled:
+            path.write_bytes(bytes(path.stat().st_size))
+        await net.visit("cat")
+        with pytest.raises(UnreachableError, match="waiting for ben"):
+            await net.restore("ann")
+        await net.visit("ben")
+        await net.restore("ann")
+        net.check_restored()
+
+
+@pytest.mark.full
+def test_progress_takes_no_space_in_the_data_directory_and_shrinks_as_files_are_written(among, monkeypatch):
+    @among()
+    async def story(net):
+        await net.back_up_folder(FILMS)
+        net.leave_free(4 * MIB)
+        await net.visit("ben")
+        with pytest.raises(UnreachableError):
+            await net.restore("ann")
+        assert list(net.back.glob(".*/blocks/*"))
+        await net.visit("cat")
+        monkeypatch.setattr(Spool, "remove", lambda spool: None)
+        await net.restore("ann")
+        assert tree(net.back / "docs") == tree(net.docs)
+        assert not list(net.back.glob(".*/blocks/*"))
+
+
+@pytest.mark.full
+def test_progress_leaves_space_for_the_files_and_says_if_it_has_none(among, monkeypatch):
+    @among()
+    async def story(net):
+        await net.back_up_folder(FILMS)
+        await net.visit("ben")
+        monkeypatch.setattr(Spool, "free_size", lambda spool: 4 * MIB)
+        with pytest.raises(UnreachableError) as raised:
+            await net.restore("ann")
+        assert "too full" in raised.value.hint
+        assert not list(net.back.glob(".*/blocks/*"))
+
+
+@pytest.mark.full
+def test_a_waiting_restore_takes_the_newest_snapshot_although_it_lacks_copies(among):
+    @among(copies=2)
+    async def story(net):
+        await net.back_up_folder({"thesis": FILM})
+        await net.visit("cat")
+        await net.back_up_folder({"thesis": FILM})
+        await net.lose_ann("cat")
+        await net.restore("new", dry_run=True)
+        await net.visit("ben")
+        restoring = asyncio.create_task(net.restore("new", wait=True))
+        await asyncio.sleep(60)
+        await net.visit("cat")
+        assert restoring.result().newer is None
+        net.check_restored()
+
+
+def test_inherited_files_are_fetched_over_one_visit_of_each_holder(among):
+    @among()
+    async def story(net):
+        await net.put("ann", "film.mov", 8 * MIB)
+        await net.lose_ann("ben")
+        await net.at("new", revoke, net.node("ann"), now=True)
+        await asyncio.sleep(60)
+        await net.visit("cat")
+        await net.switch_off("cat")
+        assert await net.can_read("new", "film.mov")
+
+
+def test_a_lost_copy_is_carried_from_one_holder_to_the_other(among):
+    @among(copies=2)
+    async def story(net):
+        net.write(film=FILM)
+        await net.back_up()
+        await net.lose_store("cat")
+        for name in ("cat", "ben", "cat"):
+            await net.visit(name)
+        assert await net.is_freed()
+        await net.check_content()
+
+
+@pytest.mark.parametrize(("days", "is_dropped"), [(6, True), (8, False), (-1, False)])
+def test_proofs_of_the_last_week_count_for_further_copies(among, days, is_dropped):
+    @among(copies=2)
+    async def story(net):
+        await net.visit("ben")
+        net.write(film=FILM)
+        assert (await net.back_up())["film"].local
+        await net.switch_off("ben")
+        for name in ("ann", "cat"):
+            net.circle.host(name).clock.offset = days * DAY
+        await net.circle.host("ann").restart()
+        await net.visit("cat")
+        assert await net.is_freed() == is_dropped
+
+
+@pytest.mark.parametrize("fate", ["revoked", full("emptied")])
+def test_the_proof_of_a_holder_that_no_longer_has_the_block_does_not_count(among, fate):
+    @among(copies=2)
+    async def story(net):
+        await net.visit("ben")
+        net.write(film=FILM)
+        await net.back_up()
+        if fate == "revoked":
+            await net.at("ann", revoke, "ben", now=True)
+        else:
+            await net.lose_store("ben")
+            net.circle.change("ben", capacity=0)
+            await net.visit("ben")
+        await net.visit("cat")
+        await net.switch_off("cat")
+        await net.check_content()
