@@ -294,11 +294,7 @@ def test_what_a_member_of_a_release_held_is_made_again(family: Family, lost: str
 
 
 def has_all_copies(family: Family) -> bool:
-    """Ask the desktop. Only the laptop knows that its backup without a local copy needs one copy less."""
-    outcome = family.run(DESKTOP, "verify")
-    if LAPTOP in family.names and [line["key"] for line in outcome.documents if "key" in line] == ["scans/0.txt"]:
-        outcome = family.run(LAPTOP, "verify")
-    return outcome.code == Exit.DONE
+    return family.run(DESKTOP, "verify").code == Exit.DONE
 
 
 def recovered(family: Family, member: str) -> dict[str, dict[str, Any]]:

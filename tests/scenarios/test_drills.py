@@ -17,6 +17,8 @@ from capsa.api.home.folder import Home
 from capsa.api.keystore import keychain, kit
 from capsa.api.keystore.unlock import stop_keeping
 from capsa.api.members.revoke import revoke
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.drill.trial import DrillOrder
 from capsa.client.files.blocks import block_ids
 from capsa.client.gets.reader import FileReader
@@ -380,7 +382,7 @@ def test_lost_files_that_are_more_than_a_sample_are_all_tried_again(family):
 
 
 @pytest.mark.gate
-def test_a_lost_record_of_a_revoked_computer_fails_no_drill_since_nothing_could_remove_it(family, monkeypatch):
+def test_a_lost_record_of_a_revoked_computer_fails_the_drill_until_it_is_forgotten(family, monkeypatch):
     async def story():
         circle, ann = family.circle, family.circle.members["ann"]
         family.rotted = {(await family.snapshot("monday")).entry.root}
@@ -389,6 +391,9 @@ def test_a_lost_record_of_a_revoked_computer_fails_no_drill_since_nothing_could_
         await circle.met("laptop", "ben")
         monkeypatch.setattr(Home, "device", lambda home: circle.members[home.name].device)
         await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
+        assert (await family.drill("laptop")).outcome is Outcome.LOST
+        [lost] = await family.connected(list_snapshots, "laptop")
+        await family.connected(lambda connection: forget_snapshots(connection, SnapshotChoice([lost.id])), "laptop")
         done = await family.drill("laptop")
         assert (done.outcome, done.files, done.snapshots) == (PASSED, 4, 0)
 

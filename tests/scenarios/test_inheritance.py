@@ -14,6 +14,7 @@ from capsa.client.copies.counts import ask_copies, wait_for_inheritance
 from capsa.client.copies.offload import FileOffloader
 from capsa.client.files.blocks import blocks_of
 from capsa.client.members import publish, read_roster
+from capsa.client.needs.renewal import Renewal
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.upload import Signer
 from capsa.core.claims import ClaimItem, is_page_claim
@@ -101,6 +102,9 @@ class Estate:
         return outcome
 
     async def verify(self, at="laptop", **how):
+        if how.get("repair"):
+            await self.circle.run(at, lambda client: wait_for_inheritance(client.link))
+            await self.circle.run(at, lambda client: Renewal(client.files, snapshots_of(client)).run())
         return await self.circle.run(at, lambda client: verify_copies(client.files.recorder, shape=SHAPE, **how))
 
     async def taken(self, sender=None):

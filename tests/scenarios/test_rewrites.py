@@ -12,6 +12,7 @@ from capsa.client.bin.rewind import rewind
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import CatalogTransaction
 from capsa.client.catalog.versions import pick, version_id
+from capsa.client.needs.walk import NeededData
 from capsa.client.packs.compactor import Compactor
 from capsa.client.packs.survey import Rules, Survey
 from capsa.client.puts.jobs import PutOptions, ignore_progress
@@ -169,8 +170,8 @@ def test_forgetting_removes_older_versions_although_snapshots_did_not_follow_the
             await compact(client, service=Interrupted())
         await client.put({"file": DATA[::-1]}, BACKUP)
         second = await snapshots(client).make()
-        ended = await find_shown_only_by(client.link, await client.files.catalog.contents(), [first], [second])
-        await remove_superseded(client.files.recorder, ended)
+        staying = await NeededData.open(client.link, await client.files.catalog.contents(), [second])
+        await remove_superseded(client.files.recorder, await find_shown_only_by([first], staying), staying)
         assert [await client.get(one.cap) for one in (await view(client)).versions] == [DATA[::-1]]
 
     alone(work)

@@ -14,10 +14,11 @@ from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.client.copies.offload import FileOffloader
-from capsa.client.file_count import ask_summary
+from capsa.client.copies.replication import ask_summary
 from capsa.client.members import publish, read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.upload import Upload
+from capsa.client.snapshots.lookup import read_snapshots
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.moves import Route
 from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, OpenPuts, PutsOpened
@@ -402,11 +403,17 @@ async def lose_with_the_computer(ann, *blocks):
     await asyncio.sleep(NOTICED_SECONDS)
 
 
-def test_a_snapshot_that_cannot_be_listed_or_removed_is_no_alarm_for_ever(story):
+def test_a_snapshot_that_cannot_be_read_is_an_alarm_until_it_is_forgotten(story):
+    async def forget(client):
+        contents = await client.files.catalog.contents()
+        await snapshots_of(client).forget(await read_snapshots(client.link, contents, with_unreadable=True))
+
     async def main(ann):
         await ann.put("ann", "a", size=100)
         made = await ann.circle.run("ann", lambda client: snapshots_of(client).make())
         await lose_with_the_computer(ann, made.entry.root)
+        await ann.says("new", "lost")
+        await ann.circle.run("new", forget)
         await ann.says("new", "safe")
 
     story(main)

@@ -20,6 +20,7 @@ from capsa.api.catalog.lookup import refuse_caps, view_now
 from capsa.api.copies import compaction, holders, offload
 from capsa.api.copies.compaction import Compaction
 from capsa.api.copies.holders import Holders
+from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.drill.run import drill
@@ -587,9 +588,12 @@ class AsyncClient(OpenHome):
         return (await verify_copies(await self._unlocked(), key, deep=deep)).verification
 
     @may_be_incomplete
-    async def repair(self, key: str = "") -> Verification:
-        """Verify copies, and have the missing ones made now; the node goes on if this is cancelled."""
-        return (await verify_copies(await self._unlocked(), key, repair=True)).verification
+    async def repair(self, key: str = "", *, release_unneeded: bool = False) -> Verification:
+        """Verify copies, and have the missing ones made now; the node goes on if this is cancelled.
+
+        With `release_unneeded`, data that no file or snapshot needs goes to the bin at once, instead of after a week.
+        """
+        return (await repair_copies(await self._unlocked(), key, release_unneeded=release_unneeded)).verification
 
     async def drill(self, *, everything: bool = False, words: str | None = None) -> Drill:
         """Try a recovery: fetch the lists of files and a sample, or `everything`, from the other members alone.

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec.structs import replace
 
+from capsa.api.copies.scheduler import reconcile_when_due
 from capsa.api.drill.scheduler import drill_when_due
 from capsa.api.health.event_log import logged_life
 from capsa.api.health.notifications import notify_when_due
@@ -145,6 +146,7 @@ async def run_home(
     workers = ThreadWorkers()
     supervisor = Supervisor(home, settings, workers, SystemClock())
     beside = (*beside, supervisor.run, lambda: notify_when_due(root, settings))
+    beside = (*beside, lambda: reconcile_when_due(root, SystemClock(), supervisor.is_backing_up))
     if settings.on_problem:
         from capsa.api.health.alarms import Alarms
 

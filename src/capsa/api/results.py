@@ -189,6 +189,8 @@ class Verification(Struct, frozen=True):
 
     `missing` blocks had fewer copies than wanted, `lost` ones are on no node, and `corrupt` copies were damaged.
     `repaired` blocks have all copies again. `lacking` are the keys of files that lacked copies, at most 1,000.
+    `damaged_snapshots` are the ids of those that cannot be restored whole. A repair of everything has `renewed` missing
+    claims and `released` unneeded ones; `unexplained` ones seem unneeded, too, and are released after a week.
     """
 
     files: int
@@ -198,6 +200,10 @@ class Verification(Struct, frozen=True):
     repaired: int
     lost: int
     lacking: tuple[str, ...] = ()
+    damaged_snapshots: tuple[str, ...] = ()
+    renewed: int = 0
+    released: int = 0
+    unexplained: int = 0
 
 
 class NamedNode(Struct, frozen=True):

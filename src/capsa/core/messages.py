@@ -394,6 +394,12 @@ class RepairCopies(Message, frozen=True, array_like=True):
     code = 50
 
 
+class ReviewClaims(Message, frozen=True, array_like=True):
+    """Have a node ask the sender for releases of all live claims of the sender's owner. The reply is a `Pong`."""
+
+    code = 55
+
+
 class GetKeptSize(Message, frozen=True, array_like=True):
     """Ask how much a node keeps for the sender's owner. The reply is `KeptSize`."""
 
@@ -475,6 +481,7 @@ _REPLIES: Replies = {
     Missed: Pong,
     GivenUp: Pong,
     RepairCopies: Pong,
+    ReviewClaims: Pong,
     GetKeptSize: KeptSize,
     GetOldHeads: OldHeads,
     GetSums: Sums,

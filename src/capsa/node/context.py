@@ -47,7 +47,7 @@ class Component:
         """Return the value that `_save_value` stored under a key; None if there is none, or it cannot be decoded."""
         stored = await self._on_disk(self._state.value, key)
         try:
-            return decode(kind, stored, size_max=size_max) if stored else None
+            return decode(kind, stored, size_max=size_max, grown=True) if stored else None
         except FormatError:
             return None
 

@@ -57,6 +57,7 @@ from capsa.core.messages import (
     Released,
     Releases,
     RepairCopies,
+    ReviewClaims,
     Sync,
 )
 from capsa.core.peers.floods import Work
@@ -126,6 +127,7 @@ class PeerHandlers(Component):
             GetReleases: self._get_releases,
             Missed: self._missed,
             RepairCopies: self._repair_copies,
+            ReviewClaims: self._review_claims,
             GivenUp: self._given_up,
             DialBack: peers.reachability.answer,
             GetKeptSize: maintenance.balances.tell,
@@ -313,6 +315,10 @@ class PeerHandlers(Component):
     async def _repair_copies(self, session: Session, message: RepairCopies, payload: memoryview) -> Answer:
         if session.peer.owner is not None:
             await self._orphans.hurry(session.peer.owner)
+        return Pong(), ()
+
+    async def _review_claims(self, session: Session, message: ReviewClaims, payload: memoryview) -> Answer:
+        await self._releases.review(session.peer.node, self._owner_of(session))
         return Pong(), ()
 
     async def _get_old_heads(self, session: Session, message: GetOldHeads, payload: memoryview) -> Answer:

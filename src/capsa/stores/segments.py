@@ -520,6 +520,10 @@ class SegmentStore:
                 await self._workers.run(lane, reader.let_go, number)
         return damaged or []
 
+    async def known_damaged(self) -> list[BlockId]:
+        """The blocks of `damaged` by the index alone, which is quick enough for every count of copies."""
+        return await self._read(self._reading.index.damaged, self._clock.now())
+
     def _unlisted(self) -> dict[int, int]:
         return self._guarding.unlisted(self._reading.index)
 

@@ -11,7 +11,8 @@ import pytest
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.gaps import GapLog
 from capsa.client.link import HomeLink
-from capsa.client.publications.publisher import Publisher, read_publications
+from capsa.client.publications.lookup import read_publications
+from capsa.client.publications.publisher import Publisher
 from capsa.client.publications.reader import OthersContents, PublishingMember, find_folder, path_of
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.lookup import LISTING

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -9,7 +10,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.forget import find_shown_only_by
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
@@ -146,6 +147,11 @@ async def put_version(home: Archive, folder: Path, content: bytes) -> StoredSnap
 
 
 @pytest.mark.gate
+async def shown_only_by(home, going, staying):
+    contents = await home.client.files.catalog.contents()
+    return await find_shown_only_by(going, await NeededData.open(home.client.link, contents, staying))
+
+
 async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -160,10 +166,12 @@ async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show
             return await fetch(block, **how)
 
         monkeypatch.setattr(link, "fetch", fetch_others)
-        contents = Contents(link, (await home.client.files.catalog.contents()).roots)  # nothing is cached
-        assert await find_shown_only_by(link, contents, [first], [second, third]) == []
-        assert await find_shown_only_by(link, contents, [second], [first, third]) == []
-        assert [one.size for one in await find_shown_only_by(link, contents, [first, second], [third])] == [2]
+        monkeypatch.setattr(link, "fetch_several", lambda blocks: asyncio.sleep(0, {}))
+        assert await shown_only_by(home, [first], [second, third]) == []
+        made_later = replace(first, entry=third.entry)
+        assert await shown_only_by(home, [second], [made_later, third]) == []
+        assert [one.size for one in await shown_only_by(home, [second], [first, third])] == [2]
+        assert [one.size for one in await shown_only_by(home, [first, second], [third])] == [2]
 
 
 @pytest.mark.gate
@@ -172,9 +180,8 @@ async def test_a_clock_that_jumped_hides_no_snapshot_that_shows_a_version(tmp_pa
         first, second = await put_version(home, tmp_path, b"1"), await put_version(home, tmp_path, b"22")
         third, fourth = await home.service.make(), await put_version(home, tmp_path, b"333")
         ahead = replace(second, record=replace(second.record, created=2 * second.created))
-        contents = await home.client.files.catalog.contents()
-        assert await find_shown_only_by(home.client.link, contents, [third], [first, ahead, fourth]) == []
-        assert len(await find_shown_only_by(home.client.link, contents, [ahead, third], [first, fourth])) == 1
+        assert await shown_only_by(home, [third], [first, ahead, fourth]) == []
+        assert len(await shown_only_by(home, [ahead, third], [first, fourth])) == 1
 
 
 @pytest.mark.gate
@@ -198,6 +205,6 @@ async def test_the_other_snapshots_are_read_if_the_file_of_one_is_lost(
         assert await read_snapshots(link, contents) == [first, second]  # which caches the catalog's pages
         monkeypatch.setattr(link, "fetch", lose)
         monkeypatch.setattr(link, "fetch_several", fetch_others)
-        assert await read_snapshots(link, contents, without_lost=True) == [second]
-        with pytest.raises(NotFoundError):  # what is forgotten must not take along what this one shows
-            await read_snapshots(link, contents)
+        assert await read_snapshots(link, contents) == [second]
+        named = await read_snapshots(link, contents, with_unreadable=True)
+        assert [one.id[:8] for one in named] == [first.id[:8], second.id[:8]] and named[0].lost

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.client.snapshots.listings import ChangedKeys
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 
 
 @pytest.mark.parametrize(
@@ -21,4 +20,4 @@ from capsa.core.catalog.scan import KeyRange
     ],
 )
 def test_a_range_has_changed_if_any_changed_one_overlaps_it(changed, asked, expected):
-    assert ChangedKeys(KeyRange(*keys) for keys in changed).within(KeyRange(*asked)) is expected
+    assert KeyRanges(KeyRange(*keys) for keys in changed).within(KeyRange(*asked)) is expected

@@ -44,7 +44,9 @@ async def verify(
 
     verifier = CopyVerifier(client.link, deep=deep, repair=repair, shape=SMALL)
     found = [found async for found in verifier.verify(versions())]
-    assert (await verifier.verify_catalog(contents)).blocks == 1
+    pages, catalog = [(device, page.claim, page.id) async for device, page in contents.pages()], VerifiedVersion()
+    await verifier.verify_pages(catalog, pages, contents.copies)
+    assert catalog.blocks == 1
     return found, verifier
 
 

@@ -11,10 +11,11 @@ from msgspec import Struct
 from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
+from capsa.api.snapshots.listing import find_unreadable
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_snapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
@@ -32,7 +33,8 @@ async def choose_snapshot(
     """Return the best of some snapshots that has a key, and a newer one that it is not; None if none has the key.
 
     Those of backups come first: of the computer that has the key, or of this one if it only put files there. A
-    computer that adopted the key displaces no complete backup by a partial one.
+    computer that adopted the key displaces no complete backup by a partial one. A snapshot whose listing is lost is
+    passed over, and named as the newer one.
     """
     roster, last = await connection.roster(), last_backup(showing)
     computer = roster.successor_of(last.maker if last and last.run and last.run.owns else connection.home.node)
@@ -42,13 +44,20 @@ async def choose_snapshot(
 
     ordered = sorted(newest_first(one for one in showing if one.name != SHARED), key=rank)
     ranked = sorted(ordered, key=lambda one: ((False, False) if one.run and one.run.owns else rank(one), one.partial))
+    unreadable = await find_unreadable(connection)
     for place, snapshot in enumerate(ranked):
         series = [one for one in ranked[place:] if (one.prefix, one.partial) == (snapshot.prefix, snapshot.partial)]
         chosen = await last_whole(connection, series) or snapshot
         contents = open_snapshot(connection.link, chosen)
-        if (await contents.look_up(key)).current or await contents.is_folder(key):
-            return chosen, None if chosen is ordered[0] else ordered[0]
-    return None, None
+        try:
+            if not ((await contents.look_up(key)).current or await contents.is_folder(key)):
+                continue
+        except NotFoundError:
+            unreadable.append(UnreadableSnapshot(chosen.entry, chosen.record, lost=True))
+            continue
+        later = [one for one in unreadable if one.created >= chosen.created]
+        return chosen, later[-1] if later else None if chosen is ordered[0] else ordered[0]
+    return None, unreadable[-1] if unreadable else None
 
 
 async def last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:

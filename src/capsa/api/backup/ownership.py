@@ -13,6 +13,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, find_place, local, without_links
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.catalog.contents import Contents
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import name_of, part_of
 from capsa.client.puts.walk import shown
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
@@ -46,8 +47,9 @@ async def find_clash(connection: HomeConnection, folder: str, key: str) -> Refus
         if other is None and without_links(before) == without_links(path):
             return None
         may_have_moved = other is None and (last.maker != here or not is_folder(str(before)))
-        if may_have_moved and _resembles(path, key, await _sample(open_snapshot(connection.link, last), key)):
-            return None
+        with unless_unreadable():
+            if may_have_moved and _resembles(path, key, await _sample(open_snapshot(connection.link, last), key)):
+                return None
         what = f"the backup of {shown(str(before))}" if other is None else "a backup"
     else:
         sample, what = await _sample(await connection.contents(), key), "a folder with other files"

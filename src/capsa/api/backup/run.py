@@ -1,13 +1,15 @@
 """One backup of one folder: store it, let the view follow it, make its snapshot, and forget old ones.
 
 Each step leaves what the next run needs, if the process dies: a snapshot is pinned before the one that replaces it is
-made, and no version leaves the view before a snapshot with all its copies shows it.
+made, and no version leaves the view before a snapshot shows it, with as many copies as it has.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -18,8 +20,9 @@ from capsa.api.backup.rest import Rest
 from capsa.api.backup.settled import SettledSources, check_folder
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.copies.reconciliation import count_needed, reconcile_if_due, release_claims, renew_claims
 from capsa.api.copies.wait import wait_for_copies
-from capsa.api.files.after_put import Mirror
+from capsa.api.files.after_put import Before, CopiesPendingError, Mirror, find_waiting
 from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.files.run_snapshot import RunSnapshot
@@ -34,9 +37,10 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.client.batches import abatched
-from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.replication import glance_at_summary
+from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.client.snapshots.lookup import versions_shown
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.ids import NodeId
@@ -44,13 +48,13 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.errors import CapsaError, ChangedError, IncompleteError, NoSpaceError, NotFoundError
+from capsa.errors import CapsaError, ChangedError, NoSpaceError, NotFoundError
 
 _COPIES_S: Final = 120.0
 """How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
 _WAITING_SHARE: Final = 10
 """At most one part in so many of the time between two runs is spent on that."""
-_WITHOUT_COPIES: Final = "Not all files have their copies."
+_DAMAGED: Final = "The snapshot is damaged: no computer has a part of it. Back up again, then run 'capsa verify'."
 
 
 class BackupSummary(Struct):
@@ -166,8 +170,9 @@ class _Run:
         # What a command has just written is complete; and a second run for busy files would repeat the commands.
         quiet_s = 0.0 if order.may_snapshot and (rule.before or rule.after) else order.quiet_s
         self._sources = SettledSources.of(found, clock=connection.clock, quiet_s=quiet_s, replaces=replaces)
-        self._is_unshown = self._is_short = self._has_shown = False
-        """Whether something that is to go is in no snapshot, or lacks copies there; whether one was made for it."""
+        self._is_unshown = self._has_shown = False
+        """Whether a deleted file is missing from every snapshot; whether a snapshot was made for such files."""
+        self._suspects_loss = self._deletions_wait = False
 
     async def run(self) -> BackupSummary:
         order, rule, done = self._order, self._rule, self._done
@@ -176,7 +181,10 @@ class _Run:
             return done
         snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder)
         rest = None if order.dry_run else await Rest.look(self._connection, rule, self._all)
-        if rest is not None and await self._repeat(snapshot, rest):
+        if not order.dry_run and (await glance_at_summary(self._connection.link)).suspects_loss:
+            await count_needed(self._connection)  # so that lost files are read again
+            self._suspects_loss = (await glance_at_summary(self._connection.link)).suspects_loss
+        if rest is not None and not self._suspects_loss and await self._repeat(snapshot, rest):
             await self._tidy(snapshot, rest)
             return done
         if order.meant:
@@ -286,13 +294,18 @@ class _Run:
             await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()
+        if self._suspects_loss:  # first, since the new snapshot builds on the last one
+            await renew_claims(connection)
         if rule.mirror and tally.unshown:
-            await self._follow_deletions()
-        if order.by_hand or self._has_shown or not snapshot.is_as_before(tally, partial=bool(failed)):
+            await self._follow_deletions(self._show_all)
+        is_same = snapshot.is_as_before(tally, partial=bool(failed)) and not (self._suspects_loss and done.stored)
+        if order.by_hand or self._has_shown or not is_same:
             done.snapshot = await snapshot.make(owns=True)
+            if done.snapshot.damaged and not done.failed:
+                done.failed, done.failure = 1, _DAMAGED
 
     async def _tidy(self, snapshot: RunSnapshot, rest: Rest | None) -> None:
-        """Forget by the rules, and compact; note it if the next run may find nothing to do."""
+        """Forget by the rules, reconcile, and compact; note it if the next run may find nothing to do."""
         connection, rule, order, done = self._connection, self._rule, self._order, self._done
         last = done.snapshot or snapshot.before
         is_left = done.failed or done.busy or done.away or done.remote or done.left_undone
@@ -304,7 +317,15 @@ class _Run:
                     connection, SnapshotChoice(folder=(rule.key,), own=True), rule.forget
                 )
                 done.forgotten = len(forgotten.forgotten)
+        if self._deletions_wait and done.forgotten:  # the snapshots that they waited for may be gone
+            done.left_undone = ""
+            await self._follow_deletions(partial(asyncio.sleep, 0))
         with suppress(CapsaError):  # the next backup is another chance
+            if self._suspects_loss:
+                await release_claims(connection)  # those of the lost versions that were replaced
+                await count_needed(connection)
+            await reconcile_if_due(connection)
+        with suppress(CapsaError):
             await compact_if_due(connection)
         if order.by_hand:
             roster, keepers = await connection.roster(), (await ask_status(connection.link)).keepers
@@ -313,38 +334,37 @@ class _Run:
                 for one in keepers
             )
 
-    async def _follow_deletions(self) -> None:
+    async def _follow_deletions(self, before: Before) -> None:
         """Take what is gone out of the view; if that cannot be, the snapshot is right all the same."""
         connection, limit = self._connection, self._rule.mirror
         limit = None if self._order.by_hand or limit == ALL_MAY_GO else limit
         predecessors = (await connection.roster()).predecessors(connection.home.node)
         try:
             mirror = Mirror(connection.files(), self._sources, limit, predecessors, self._look_for)
-            async for _ in mirror.carry_out(self._show_all):
+            async for _ in mirror.carry_out(before):
                 pass
         except CapsaError as error:
-            self._done.left_undone = error.message
+            self._done.left_undone, self._deletions_wait = error.message, isinstance(error, CopiesPendingError)
 
     async def _make_way(self, key: str) -> None:
         """See to it that a snapshot shows a file that has become a folder, or a folder that has become a file."""
         async for views in abatched((await self._connection.contents()).scan_folder(key), LIST_MAX):
             await self._look_for([view for view in views if view.current])
         await self._show_all()
+        needed = await NeededData.open(self._connection.link, await self._connection.contents())
+        async for views in abatched(needed.contents.scan_folder(key), LIST_MAX):
+            if waiting := await find_waiting(needed, views):
+                raise CopiesPendingError(len(waiting))
 
     async def _look_for(self, views: Sequence[KeyView]) -> None:
-        """Note whether snapshots show the current versions of some keys, with all their copies."""
-        connection, dots = self._connection, {view.versions[0].dot for view in views}
-        found = versions_shown(connection.link, await connection.contents(), [view.key for view in views])
-        shown = {one.dot: one async for one in found if one.dot in dots and one.claim != UNCLAIMED}
-        copies = await ask_copies(connection.link, [*shown.values()], home=connection.home.node, prove=False)
-        self._is_unshown |= len(shown) < len(dots)
-        self._is_short |= any(one.under_replicated for one in copies)
+        """Note whether snapshots show the current versions of some keys."""
+        needed = await NeededData.open(self._connection.link, await self._connection.contents())
+        shown = needed.pages.versions([KeyRange.only(view.key) for view in views])
+        dots = {version.dot async for version, _ in shown if version.claim != UNCLAIMED}
+        self._is_unshown |= any(view.versions[0].dot not in dots for view in views)
 
     async def _show_all(self) -> None:
-        """Make a snapshot of all that is stored if that is necessary; raise if what is to go would lack copies."""
-        is_unshown, is_short, self._is_unshown, self._is_short = self._is_unshown, self._is_short, False, False
-        if is_unshown:
-            self._has_shown = True
-            is_short = bool((await make_snapshot(self._connection, self._rule.key)).lacking)
-        if is_short:
-            raise IncompleteError(_WITHOUT_COPIES, "Run 'capsa wait', and then this command again.")
+        """Make a snapshot of all that is stored, if a deleted file is in none."""
+        if self._is_unshown:
+            self._is_unshown, self._has_shown = False, True
+            await make_snapshot(self._connection, self._rule.key)

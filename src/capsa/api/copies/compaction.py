@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import logging
-from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.copies.reconciliation import follow_compactions, release_claims
 from capsa.api.home.connection import HomeConnection
-from capsa.api.publications.folders import renew_publications
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.copies.offload import ask_room
+from capsa.client.copies.replication import glance_at_summary
 from capsa.client.members import ask_forms
 from capsa.client.packs.compactor import Compactor
-from capsa.client.packs.conflicts import resolve_conflicts
 from capsa.client.packs.survey import Rules, Survey
-from capsa.client.publications.publisher import read_publications
+from capsa.client.publications.lookup import read_publications
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
 from capsa.core.control.packs import ForgetPieces
@@ -27,7 +25,6 @@ from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.publications import combine
-from capsa.errors import IncompleteError
 
 _MOVED_MAX: Final = 256 * 1024 * 1024
 _PIECES_MAX: Final = 40_000
@@ -41,8 +38,6 @@ _CLAIM_SIZE: Final = 150
 _FREED_MIN: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 7 * 86400
 _NOTE: Final = "compacted"
-INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
-_log = logging.getLogger(__name__)
 
 
 class Compaction(Struct, frozen=True):
@@ -81,14 +76,6 @@ async def compact(
     return replace(await _compact(connection, puts=puts, asked=True, progress=progress), invalid_caps=tuple(invalid))
 
 
-async def follow_compactions(connection: HomeConnection) -> list[str]:
-    """Complete the removals, shares and publications that crossed a compaction; return as `resolve_conflicts`."""
-    invalid = await resolve_conflicts(connection.files())
-    with suppress(IncompleteError):  # listings cannot be written while the catalog has gaps
-        await renew_publications(connection)
-    return invalid
-
-
 async def compact_if_due(connection: HomeConnection) -> None:
     """Compact once a week, within a budget, and if that frees much more than it sends; raises as `compact`."""
     notes, now = HomeNotes(connection.home.root), int(connection.clock.now())
@@ -97,8 +84,6 @@ async def compact_if_due(connection: HomeConnection) -> None:
         return
     notes.write(_NOTE, now.to_bytes(8, "big"))  # first: an attempt that fails must not be repeated every hour
     if last:
-        for path in await follow_compactions(connection):
-            _log.warning(INVALID_CAP, path)
         await _compact(connection, puts=False, asked=False, progress=ignore_progress)
 
 
@@ -119,6 +104,8 @@ async def _compact(connection: HomeConnection, *, puts: bool, asked: bool, progr
             if rewrite.is_all:
                 break
             left, survey = left - rewrite.moved, await _survey(connection, puts=puts, earlier=survey)
+    if done and not (await glance_at_summary(connection.link)).is_all_replicated:
+        await release_claims(connection)  # else the old claims would wait for more copies than they had themselves
     if may_pack:  # rows of dead pieces go with all others; the next put learns what lives from the catalog
         await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
     return _summary(first, done)

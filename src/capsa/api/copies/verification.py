@@ -3,27 +3,34 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from typing import Final, Protocol, TypeAlias
+from collections.abc import Callable, Sequence
+from typing import Final, Protocol, TypeAlias, TypedDict
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.results import Verification
+from capsa.api.snapshots.listing import Snapshot
+from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies import verification
-from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.unclaimed import claim_again
+from capsa.client.copies.counts import BATCH_MAX, wait_for_inheritance
+from capsa.client.copies.replication import ask_replication
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.link import HomeLink
-from capsa.client.unnamed_claims import disregard_unnamed
+from capsa.client.needs.unneeded import disregard_unnamed
+from capsa.client.needs.walk import Need, NeededData
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.control.copies import Repairs, RepairsReply
 from capsa.core.control.status import AwayLine
+from capsa.core.copies.grades import Grade, Replication
 from capsa.core.files.names import as_key, nothing_under, prefix_spellings
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import ClaimId
+from capsa.core.snapshots.listing import UNCLAIMED
 
 VerifiedVersion: TypeAlias = verification.VerifiedVersion
 
@@ -39,13 +46,21 @@ class CatalogReader(Protocol):
     async def contents(self) -> CurrentContents: ...
 
 
+class Observers(TypedDict, total=False):
+    """What `verify_copies` calls on its way."""
+
+    on_version: Callable[[VerifiedVersion], None]
+    on_repair: Callable[[int], None]
+    progress: Callable[[int], None]
+
+
 class CopyReport(Struct):
     """Sums over all versions that were verified.
 
     `missing` blocks had fewer copies than wanted; of `corrupt` copies the bytes were damaged. `repaired` blocks have
     all copies again, and `left` do not, of which `lost` are on no node. Up to `wanted` copies of a block should exist;
     `takers` other nodes take blocks. Nodes in `away` do not answer; those in `sampled` did not read whole blocks.
-    `lacking` has the keys of up to 1,000 files with missing copies.
+    `lacking` has the keys of up to 1,000 files with missing copies. The other fields are those of `Verification`.
     """
 
     files: int = 0
@@ -60,12 +75,31 @@ class CopyReport(Struct):
     away: tuple[AwayLine, ...] = ()
     sampled: tuple[AwayLine, ...] = ()
     lacking: dict[str, None] = field(default_factory=dict)
+    damaged_snapshots: tuple[Snapshot, ...] = ()
+    renewed: int = 0
+    released: int = 0
+    unexplained: int = 0
+
+    def update(self, later: CopyReport) -> None:
+        """Take what is still wrong from a verification that followed a repair."""
+        self.left, self.lost, self.damaged_snapshots = later.left, later.lost, later.damaged_snapshots
+        self.repaired = max(0, self.missing - later.left)
 
     @property
     def verification(self) -> Verification:
         """Return the sums as programs see them."""
         return Verification(
-            self.files, self.blocks, self.missing, self.corrupt, self.repaired, self.lost, tuple(self.lacking)
+            self.files,
+            self.blocks,
+            self.missing,
+            self.corrupt,
+            self.repaired,
+            self.lost,
+            tuple(self.lacking),
+            tuple(one.id for one in self.damaged_snapshots),
+            self.renewed,
+            self.released,
+            self.unexplained,
         )
 
 
@@ -82,53 +116,117 @@ async def verify_copies(
 ) -> CopyReport:
     """Verify all versions of a file, of all in a folder, or of all whose keys begin so; by default of everything.
 
-    Everything includes the catalog. `on_version` gets the findings for each version. With `repair`, missing copies are
-    made, and `on_repair` gets the number of blocks that lack some; the node goes on if this is cancelled. Raises
-    `NotFoundError` if there is no file.
+    That includes what snapshots show and, for everything, all metadata. `on_version` gets the findings for each
+    version. With `repair`, missing copies are made, and `on_repair` gets the number of blocks that lack some; the node
+    goes on if this is cancelled. Raises `NotFoundError` if there is no file.
     """
     link, contents = connection.link, await connection.contents()
     refuse_caps(key)
-    views = await _select(contents, key)
+    within = await _select(contents, key) if as_key(key) else None
     if repair:
         await wait_for_inheritance(link)
         await disregard_unnamed(link, contents)
-        if not as_key(key):
-            await claim_again(link, contents, shape)
-    catalog = None if as_key(key) else contents  # without it, nothing is found after the loss of this home
-    report = await _verify(
-        CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, on_version
-    )
-    if not report.files and catalog is None:
+    verifier = CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape)
+    left = report = await _Pass(await NeededData.open(link, contents), verifier, on_version).run(within)
+    if not report.blocks and within is not None:
         raise nothing_under(key)
-    left = report
     if repair and report.missing:
         on_repair(report.missing)
         while True:
             report.takers = await _finish_repairs(link)
-            again = await _verify(CopyVerifier(link, repair=True, shape=shape), views(), catalog)
+            verifier = CopyVerifier(link, repair=True, shape=shape)
+            again = await _Pass(await NeededData.open(link, contents), verifier, lambda found: None).run(within)
             gained, left = left.missing - again.missing, again
             if not left.missing or gained <= 0:
                 break
-    report.left, report.lost = left.missing, left.lost
-    report.repaired = max(0, report.missing - left.missing)
+    report.update(left)
     return report
 
 
-async def _verify(
-    verifier: CopyVerifier,
-    views: AsyncIterator[KeyView],
-    catalog: CurrentContents | None,
-    on_version: Callable[[VerifiedVersion], None] = lambda found: None,
-) -> CopyReport:
-    report = CopyReport()
+class _Pass:
+    """One verification of needed data. A version that the catalog and snapshots share is read and reported once."""
 
-    async def versions() -> AsyncIterator[VersionEntry]:
-        async for view in views:
-            report.files += bool(view.versions)
-            for version in view.readable:
-                yield version
+    def __init__(
+        self, needed: NeededData, verifier: CopyVerifier, on_version: Callable[[VerifiedVersion], None]
+    ) -> None:
+        self._needed = needed
+        self._verifier = verifier
+        self._on_version = on_version
+        self._report = CopyReport()
+        self._metadata = VerifiedVersion()
+        self._verified = set[int]()
+        self._lacking = set[int]()
+        self._lost = set[int]()
+        """Hashes of the caps of the versions that were verified, of those that lack copies, and of lost ones."""
+        self._claims = set[ClaimId]()
+        """The claims of snapshots that were verified."""
+        self._damaged = 0
 
-    def add(found: VerifiedVersion) -> None:
+    async def run(self, within: Sequence[KeyRange] | None) -> CopyReport:
+        needed, report = self._needed, self._report
+        needs = needed.everything() if within is None else (need async for _, need in needed.versions(within))
+        async for batch in abatched(needs, BATCH_MAX):
+            await self._verify_listed([need for need in batch if need.view])
+            await self._verify_shown([(need.version, need) for need in batch if need.version and need.snapshots])
+            if pages := [(need.device, need.claim, need.block) for need in batch if need.version is None]:
+                await self._verifier.verify_pages(self._metadata, pages, needed.contents.copies)
+        if within is None:
+            self._add(self._metadata)
+        damaged = needed.select(self._damaged | needed.pages.lost)
+        if within is not None:  # a lost page may hide other files only
+            damaged = [one for one in damaged if any(map(KeyRanges(within).within, KeyRange.of_folder(one.prefix)))]
+        report.damaged_snapshots = tuple(replace(Snapshot.of(one), damaged=True) for one in damaged)
+        report.left = report.missing
+        report.away = tuple(self._verifier.away.values())
+        report.sampled = tuple(self._verifier.sampled.values())
+        return report
+
+    async def _verify_listed(self, needs: Sequence[Need]) -> None:
+        """Verify versions of the catalog."""
+        self._report.files += sum(
+            need.entry is need.view.versions[0] for need in needs if need.view and need.view.versions
+        )
+        versions = [need.version for need in needs if need.version]
+        known = await ask_replication(self._needed.link, (version.claim for version in versions))
+        for version, found in zip(versions, await self._verifier.verify_versions(versions), strict=True):
+            self._add_version(version, found, known[version.claim])
+
+    async def _verify_shown(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
+        """Verify versions of snapshots. Of one that was verified already, only a claim that lacks copies is."""
+        known = await ask_replication(self._needed.link, (version.claim for version, _ in shown))
+
+        def is_due(version: VersionEntry) -> bool:
+            replication = known[version.claim]
+            is_short = replication.claimed and replication.grade not in (Grade.SAFE, Grade.ASLEEP, Grade.UNCOPIED)
+            is_doubtful = (is_short and version.claim not in self._claims) or _is_unclaimed(version, replication)
+            return is_doubtful or hash(version.cap) not in self._verified
+
+        due = {(version.claim, version.cap): (version, need) for version, need in shown if is_due(version)}.values()
+        for (version, need), found in zip(
+            due, await self._verifier.verify_versions([one for one, _ in due]), strict=True
+        ):
+            self._claims.add(version.claim)
+            mark, replication = hash(version.cap), known[version.claim]
+            is_news = found.missing or _is_unclaimed(version, replication) or mark not in self._verified
+            if (is_news and mark not in self._lacking) or (found.lost and mark not in self._lost):
+                found.snapshot = self._needed.select(need.snapshots)[-1].id
+                self._add_version(version, found, replication)
+        for version, need in shown:
+            self._damaged |= need.snapshots if hash(version.cap) in self._lost else 0
+
+    def _add_version(self, version: VersionEntry, found: VerifiedVersion, replication: Replication) -> None:
+        if _is_unclaimed(version, replication):  # its copies may be deleted at any time
+            found.missing = found.blocks
+        if self._needed.snapshots:
+            self._verified.add(mark := hash(version.cap))
+            if found.missing:
+                self._lacking.add(mark)
+            if found.lost:
+                self._lost.add(mark)
+        self._add(found)
+
+    def _add(self, found: VerifiedVersion) -> None:
+        report = self._report
         report.blocks += found.blocks
         report.missing += found.missing
         report.corrupt += found.damaged
@@ -136,15 +234,11 @@ async def _verify(
         report.wanted = max(report.wanted, found.copies.wanted)
         if found.missing and found.key and len(report.lacking) < _NAMED_MAX:
             report.lacking[found.key] = None
-        on_version(found)
+        self._on_version(found)
 
-    async for found in verifier.verify(versions()):
-        add(found)
-    if catalog is not None:
-        add(await verifier.verify_catalog(catalog))
-    report.away = tuple(verifier.away.values())
-    report.sampled = tuple(verifier.sampled.values())
-    return report
+
+def _is_unclaimed(version: VersionEntry, replication: Replication) -> bool:
+    return replication.released or version.claim == UNCLAIMED
 
 
 async def _finish_repairs(link: HomeLink) -> int:
@@ -156,15 +250,11 @@ async def _finish_repairs(link: HomeLink) -> int:
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _select(contents: CurrentContents, key: str) -> Callable[[], AsyncIterator[KeyView]]:
-    """Return what yields the keys that are meant: the file or folder of that name, else those that begin so."""
+async def _select(contents: CurrentContents, key: str) -> list[KeyRange]:
+    """Return the keys that are meant: the file or folder of that name, else those that begin so."""
     folder = await contents.spelling(Selection.spellings(key))
-
-    def named() -> AsyncIterator[KeyView]:
-        return (view async for view in contents.scan_folder(folder) if view.key != folder or not key.endswith("/"))
-
-    async for view in named():
-        if view.versions:
+    named = KeyRange.of_folder(folder)[-1:] if key.endswith("/") else KeyRange.of_folder(folder)
+    for keys in named:
+        if await contents.kept(keys, 1):
             return named
-    prefix = await contents.spelling(prefix_spellings(key), prefix=True)
-    return lambda: contents.scan_all(prefix)
+    return [KeyRange.under(await contents.spelling(prefix_spellings(key), prefix=True))]

@@ -9,7 +9,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.client.copies.counts import VersionCopies, each_copies
 from capsa.client.copies.verification import find_copies
-from capsa.client.unnamed_claims import disregard_unnamed
+from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.files.names import Spellings
 
 

@@ -20,6 +20,8 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.catalog.removal import Removed
 from capsa.client.files.disk_paths import status_of
+from capsa.client.needs.releases import check_release
+from capsa.client.needs.walk import NeededData
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
@@ -30,7 +32,7 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError, UnreachableError, from_wire
 
 Before: TypeAlias = Callable[[], Awaitable[None]]
-"""Makes a snapshot of all that is to be removed; raises `CapsaError` if it is not whole."""
+"""Makes a snapshot of all that is to be removed; raises `CapsaError` if it cannot."""
 
 
 async def finish_put(
@@ -57,16 +59,11 @@ async def finish_put(
             with suppress(NotFoundError):  # nothing was ever stored there, as of a folder that is mistyped
                 made.append(await make_snapshot(connection, key, maybe_empty=key in known))
 
-    async def be_whole() -> None:
-        await make()
-        if any(one.lacking for one in made):
-            raise UnreachableError("Not all files have their copies.", "Run 'capsa wait', and then this command again.")
-
     if mirror is not None:
         try:
             predecessors = (await connection.roster()).predecessors(connection.home.node)
             folders = Mirror(connection.files(), sources, mirror, predecessors)
-            async for removed in folders.preview() if dry_run else folders.carry_out(be_whole):
+            async for removed in folders.preview() if dry_run else folders.carry_out(make):
                 for one in made[reported:]:
                     yield one
                 reported = len(made)
@@ -110,6 +107,7 @@ class Mirror:
 
         Without a `limit` all may go. `on_gone` is given the keys that are to go, before any does.
         """
+        self._files = files
         self._on_gone = on_gone
         self._limit = limit
         self._unstored = sources.unstored
@@ -133,7 +131,8 @@ class Mirror:
     async def carry_out(self, before: Before) -> AsyncIterator[Removed | SkippedFile]:
         """Remove what is gone, and yield each key, with an error if it is retained and stays.
 
-        Raises `RefusedError`, with nothing removed, if it is too much, and what `before` raises.
+        Raises `RefusedError`, with nothing removed, if it is too much, and what `before` raises. Raises
+        `CopiesPendingError` at the end if keys stay, since the snapshots that show them have fewer copies.
         """
         going: list[int] = []
         async for staying in self._compare(going):
@@ -145,9 +144,13 @@ class Mirror:
         except CapsaError as error:
             message = f"No snapshot could be finished, so nothing was taken out of the view: {error.message}"
             raise from_wire(error.kind, message, error.hint) from None
+        needed = await NeededData.open(self._files.recorder.link, await self._files.catalog.contents())
+        waiting = set[str]()
         for mirror, most in zip(self._mirrors, going, strict=True):
-            async for removed in _remove(mirror, most):
+            async for removed in _remove(mirror, most, needed, waiting):
                 yield removed
+        if waiting:
+            raise CopiesPendingError(len(waiting))
 
     async def _compare(self, going: list[int], *, preview: bool = False) -> AsyncIterator[Removed | SkippedFile]:
         """Count what goes in each folder, and yield what stays; in a `preview`, the others, too."""
@@ -174,8 +177,26 @@ class Mirror:
             going.append(gone)
 
 
-async def _remove(mirror: FolderMirror, most: int) -> AsyncIterator[Removed]:
-    """Look again, since a snapshot takes its time, and remove at most so many keys."""
+async def find_waiting(needed: NeededData, views: Sequence[KeyView]) -> set[str]:
+    """Return the keys that cannot be removed yet: a snapshot that shows one of their versions lacks its copies."""
+    versions = [version for view in views for version in view.versions]
+    waiting = (await check_release(needed, versions)).waiting if versions else set()
+    return {version.key for version in versions if version.claim in waiting}
+
+
+class CopiesPendingError(UnreachableError):
+    """Deleted files are not removed yet, since that would cost the snapshots which show them copies."""
+
+    def __init__(self, files: int) -> None:
+        stay = count_of(files, "deleted file stays", "deleted files stay")
+        super().__init__(
+            f"{stay} in the view: not all snapshots have their copies.",
+            "Run 'capsa wait', and then this command again.",
+        )
+
+
+async def _remove(mirror: FolderMirror, most: int, needed: NeededData, waiting: set[str]) -> AsyncIterator[Removed]:
+    """Look again, since a snapshot takes its time, and remove at most so many keys; note those that are `waiting`."""
     left = most
     async for share in mirror.shares():
         left -= len(share.gone)
@@ -184,7 +205,8 @@ async def _remove(mirror: FolderMirror, most: int) -> AsyncIterator[Removed]:
                 f"More files vanished from {shown(mirror.folder.folder)} meanwhile: the rest stays.",
                 "Run the command again.",
             )
-        async for removed in mirror.remove(share.gone):
+        waiting |= await find_waiting(needed, share.gone)
+        async for removed in mirror.remove([view for view in share.gone if view.key not in waiting]):
             if not isinstance(removed.error, SurpriseError):  # another command changed it, and it stays
                 yield removed
 

@@ -13,7 +13,7 @@ from capsa.api.results import CopiedFile, stored_file_of
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import pick
 from capsa.client.catalog.writer import Expected
-from capsa.client.publications.publisher import read_publications
+from capsa.client.publications.lookup import read_publications
 from capsa.core.catalog.moves import Route
 from capsa.core.control.status import AwayLine
 from capsa.core.files.names import SEPARATOR, as_key, last_part

@@ -13,7 +13,7 @@ from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import portable
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.mounts import Mounts
@@ -106,7 +106,8 @@ class RunSnapshot:
     async def make(self, *, owns: bool = False) -> Snapshot:
         """Make the snapshot, after `compare`."""
         async with snapshot_service(self._connection) as service:
-            return Snapshot.of(await service.make(self.key, run=self.record(owns=owns), shows=self._shows))
+            made = await service.make(self.key, run=self.record(owns=owns), shows=self._shows)
+        return await check_snapshot(self._connection, Snapshot.of(made))
 
     async def repeat(self) -> Snapshot | None:
         """Make the snapshot of a run that finds all as the one before did; None if that one cannot be built on."""

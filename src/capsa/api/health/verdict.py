@@ -23,22 +23,25 @@ from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
 from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.current import ask_heads, find_missing_roots
-from capsa.client.file_count import ask_summary, count_files
+from capsa.client.copies.replication import ask_summary
+from capsa.client.needs.count import count_files
 from capsa.core.catalog.heads import Head
+from capsa.core.control.claims import BinShare, BinShares, DescribeBin
 from capsa.core.copies.grades import Grade, GradeSummary
+from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, weigh
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, HomeError, LockedError, UnknownKindError
-from capsa.runtime import Lane
+from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownKindError
+from capsa.runtime import Lane, loop_time
 
 PATIENCE_SECONDS: Final = 7.0
 """For reading the catalog, of those who want a quick answer."""
 _QUICK_ENTRIES_MAX: Final = 20_000
-"""These count no larger catalog, but go by the claims and the last count."""
+"""A larger catalog is judged by the claims and the last count, for as long as these can be trusted."""
 
 
 class Health(Struct, frozen=True):
@@ -108,7 +111,8 @@ async def ask_health(connection: HomeConnection) -> Health:
 async def assess(connection: HomeConnection, patience: float | None = PATIENCE_SECONDS) -> Assessment:
     """Return the verdict, with the owner's keys if that takes no passphrase.
 
-    The catalog is read for `patience` seconds at most, and a large one is not counted, unless that is None.
+    The catalog is read for `patience` seconds at most, unless that is None. A large one is counted only if necessary,
+    and gets proportionally more time for that.
     """
     catalog = CatalogCache()
     if connection.opened is None:
@@ -138,7 +142,8 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     findings += watch.findings() if (watch := read_watch(home.root)) else []
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
-    facts = FileFacts(status, summary, home.owner, silent, locked, await paused_until(connection))
+    binned = await _find_binned(connection) if status.refusing else None
+    facts = FileFacts(status, summary, home.owner, silent, locked, await paused_until(connection), binned)
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), moment(now).astimezone())
     return Assessment(verdict, facts, keys, moment_if(drills.passed))
 
@@ -149,18 +154,34 @@ async def _count(connection: HomeConnection, patience: float | None) -> GradeSum
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
     with suppress(CapsaError, TimeoutError):  # then the claims decide
-        async with asyncio.timeout(patience):
+        async with asyncio.timeout(patience) as limit:
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
                 return summary
             contents = await connection.contents()
             with suppress(CapsaError):  # then the last list holds
                 await refresh_backups(connection, contents)
-            if summary and summary.is_count_due and (patience is None or summary.entries <= _QUICK_ENTRIES_MAX):
+            if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
+                if patience is not None and summary.entries > _QUICK_ENTRIES_MAX:
+                    limit.reschedule(loop_time() + patience * summary.entries / _QUICK_ENTRIES_MAX)
                 await look_for_changes(connection, contents)
                 await count_files(link, contents, summary, connection.entropy, connection.clock.now())
                 return await ask_summary(link)
     return summary
+
+
+def _is_worth_counting(summary: GradeSummary, connection: HomeConnection) -> bool:
+    """Whether a count is quick, or the claims alone may hide a loss."""
+    is_recent = summary.count is not None and abs(connection.clock.now() - summary.count.at) < 2 * WEEK_SECONDS
+    return summary.entries <= _QUICK_ENTRIES_MAX or summary.suspects_loss or summary.unchecked or not is_recent
+
+
+async def _find_binned(connection: HomeConnection) -> BinShare | None:
+    """Return the owner's share of this node's bin. The holders received the same releases at about the same time."""
+    with suppress(DiskError, UnknownKindError):
+        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+        return next((share for share in shares if share.owner == connection.home.owner), None)
+    return None
 
 
 def _guess_summary(

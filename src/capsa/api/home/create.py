@@ -23,8 +23,9 @@ from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
-from capsa.client.file_count import ask_summary, count_files
+from capsa.client.copies.replication import ask_summary
 from capsa.client.link import HomeLink
+from capsa.client.needs.count import count_files
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys

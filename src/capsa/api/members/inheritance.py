@@ -28,7 +28,7 @@ async def shed_large_backups(connection: HomeConnection, predecessors: Container
     link, contents = connection.link, await connection.contents()
     if (room := await ask_room(link)) is None:
         return
-    snapshots = newest_first(one for one in await read_snapshots(link, contents, without_lost=True) if one.run)
+    snapshots = newest_first(one for one in await read_snapshots(link, contents) if one.run)
     last = {one.prefix: one for one in reversed(snapshots) if one.run and one.run.owns}
     sizes, total = sorted((one.record.size, key) for key, one in last.items() if one.maker in predecessors), 0
     if not (large := [key for size, key in sizes if 2 * (total := total + size) > room.room]):

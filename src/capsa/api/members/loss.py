@@ -18,12 +18,11 @@ from capsa.api.home.node_status import ask_peers
 from capsa.api.results import LastCopies, Loss, peer_of
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, list_binned
-from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import BATCH_MAX
 from capsa.client.copies.forecast import Remains, forecast, prove_remains
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import versions_shown
-from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.client.needs.walk import NeededData
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
 from capsa.core.ids import NodeId, format_id
@@ -74,13 +73,16 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     staying = [peer for peer in peers if peer.node not in nodes]
     holders = None if home in nodes else sum(peer.node != home and peer.capacity > 0 for peer in staying)
     count = LossCount(all_answer=all(peer.state == "alive" for peer in staying), holders=holders)
-    async for batch in abatched(_kept_versions(link, contents), BATCH_MAX):
+    needed = await NeededData.open(link, contents)
+    async for batch in abatched(_kept_versions(needed), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
         for (_, kind), left in zip(batch, found, strict=True):
             count.add(left, kind)
     others, whole = await find_last_copies(link, nodes)
     going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
-    return replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=len(contents.gaps))
+    out_of_reach = needed.select(needed.pages.out_of_reach)
+    unlisted = len({*contents.gaps, *(one.device for one in out_of_reach)})
+    return replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=unlisted)
 
 
 async def try_to_foresee(
@@ -105,18 +107,14 @@ async def foresee_emptying(connection: HomeConnection) -> Loss:
     return count.result()
 
 
-async def _kept_versions(link: HomeLink, contents: Contents) -> AsyncIterator[tuple[VersionEntry, str]]:
+async def _kept_versions(needed: NeededData) -> AsyncIterator[tuple[VersionEntry, str]]:
     """Yield each version that the catalog or a snapshot shows, with the field of `Loss` that counts it."""
-    removed: dict[str, set[Dot]] = {}
-    async for view in contents.scan_all():
-        for place, version in enumerate(view.versions):
-            yield version, "older" if place else "lost"
-        if dots := {one.dot for one in view.removed if all(one.cap != kept.cap for kept in view.versions)}:
-            removed[view.key] = dots
-    async for version in versions_shown(link, contents, removed):
-        if version.dot in removed.get(version.key, ()):
-            removed[version.key].remove(version.dot)
-            yield version, "in_snapshots"
+    async for version, need in needed.distinct_versions():
+        if not version.is_folder_metadata:
+            yield (
+                version,
+                "in_snapshots" if need.view is None else "lost" if version is need.view.versions[0] else "older",
+            )
 
 
 async def find_last_copies(

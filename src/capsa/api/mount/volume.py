@@ -211,7 +211,7 @@ class Volume:
             async with self._turn:
                 if self._shelf is None:
                     link, contents = self._connection.link, self._contents
-                    found = await read_snapshots(link, contents, without_lost=True)
+                    found = await read_snapshots(link, contents)
                     self._shelf = Shelf(self._connection, found, self._names)
                     self._names = self._shelf.names
                     if not contents.is_plain:

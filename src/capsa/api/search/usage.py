@@ -14,8 +14,8 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_care, ask_status
 from capsa.api.members.network import ask_balance
 from capsa.client.files.blocks import unless_unreadable
+from capsa.client.needs.walk import NeededData
 from capsa.client.search.index import NameIndex
-from capsa.client.snapshots.lookup import versions_shown
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.files.names import nothing_under
@@ -85,7 +85,8 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
         await connection.workers.run(Lane.SEAL, usage.add, part)
     total = usage.folders[""]
     if usage.removed:
-        async for version in versions_shown(connection.link, contents, usage.removed):
+        needed = await NeededData.open(connection.link, contents)
+        async for version, _ in needed.pages.versions(map(KeyRange.only, usage.removed)):
             name = version.dot.device[:ID_PART], version.dot.sequence, version.dot.index
             usage.add_shown(version.key, usage.removed.get(version.key, {}).pop(name, 0))
     elif selection.key and not total.versions:

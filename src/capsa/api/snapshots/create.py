@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.files.caps import format_cap
@@ -40,7 +40,7 @@ async def make_snapshot(
     check_name(name)
     check_snapshot_name(name)
     async with snapshot_service(connection) as service:
-        return Snapshot.of(await service.make(key, name))
+        return await check_snapshot(connection, Snapshot.of(await service.make(key, name)))
 
 
 async def unpin(connection: HomeConnection, key: str) -> None:

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
 
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
+from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.needs.count import grade_snapshots
+from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.forget import NOT_FORGOTTEN, find_shown_only_by, remove_superseded, superseded
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
-from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules
+from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules
 from capsa.core.snapshots.selector import find_exactly
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import NotFoundError, UnknownKindError, UsageError
 
 
 class SnapshotChoice(Struct, frozen=True):
@@ -66,15 +71,38 @@ async def forget_snapshots(
     def computer(snapshot: StoredSnapshot) -> bytes:
         return roster.successor_of(snapshot.maker)
 
-    chosen = _choose(choice, [one for one in found if not choice.own or computer(one) == connection.home.node], now)
-    judged = (
-        [KeptSnapshot(one, ()) for one in chosen] if keep is None else apply_rules(keep, chosen, now, computer=computer)
-    )
+    unreadable = await find_unreadable(connection) if choice.ids or choice.names else []  # no rule can judge these
+    own = [one for one in (*found, *unreadable) if not choice.own or computer(one) == connection.home.node]
+    chosen = _choose(choice, own, now)
+    judged: Sequence[KeptSnapshot[StoredSnapshot]] = [KeptSnapshot(one, ()) for one in chosen]
+    if keep is not None:
+        judge = partial(apply_rules, keep, chosen, now, computer=computer, run_order=partial(_run_order, computer))
+        judged = judge()
+        if not all(one.reasons for one in judged):
+            judged = judge(copies=await _estimate_copies(connection, chosen))
     going = [one.snapshot for one in judged if not one.reasons]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
     if going and not preview:
         await _forget(connection, going)
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
+
+
+def _run_order(computer: Callable[[StoredSnapshot], bytes], snapshot: StoredSnapshot) -> tuple[float, ...]:
+    """Sort runs by the catalog's logical time, and other snapshots by their numbers, a successor's last."""
+    return snapshot.run.lamport if snapshot.run else -1, snapshot.maker == computer(snapshot), snapshot.number
+
+
+async def _estimate_copies(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> list[Mapping[str, int]]:
+    """Return the copies of snapshots as the node counts them; where it cannot be sure, also as their makers did."""
+    link = connection.link
+    if any(one.device != connection.home.node for one in snapshots):
+        with suppress(UnknownKindError):
+            await ask_summary(link)  # the node asks the members for the other computers' claims
+    elif (await glance_at_summary(link)).is_all_replicated and not any(one.record.lacking for one in snapshots):
+        return []
+    grading = await grade_snapshots(link, await connection.contents(), snapshots)
+    recorded = {one.id: 0 if one.record.lacking else COMPLETE for one in snapshots}
+    return [grading.copies()] if grading.is_exact else [grading.copies(), recorded]
 
 
 def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
@@ -92,8 +120,9 @@ async def _forget(connection: HomeConnection, going: Sequence[StoredSnapshot]) -
         contents, keys = await connection.contents(), {one.entry.key for one in going}
         staying = [one for one in await read_snapshots(connection.link, contents) if one.entry.key not in keys]
         contents.check_whole(NOT_FORGOTTEN)
-        ended = await find_shown_only_by(connection.link, contents, going, staying)
-        await remove_superseded(connection.files().recorder, ended)  # first: if this ends here, a repeat goes on
+        needed = await NeededData.open(connection.link, contents, staying)
+        ended = await find_shown_only_by(going, needed)
+        await remove_superseded(connection.files().recorder, ended, needed)  # first: if this ends, a repeat goes on
         await service.forget(going)
 
 
@@ -102,7 +131,7 @@ async def _size_to_free(
 ) -> int:
     """Return at most how many bytes forgetting these snapshots frees in each copy: files may share blocks."""
     contents, now = await connection.contents(), connection.clock.now()
-    versions = await find_shown_only_by(connection.link, contents, going, staying)
+    versions = await find_shown_only_by(going, await NeededData.open(connection.link, contents, staying))
     dots = {version.dot for version in versions}
     views = await contents.look_up_all(version.key for version in versions)
     kept = {
@@ -130,10 +159,9 @@ async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -
     revoked = (await connection.roster()).revoked_devices(connection.home.owner) if snapshots else ()
     for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
-        for keys in ranges:
-            if await contents.kept(keys, 1):
+        with suppress(NotFoundError):  # what a lost page showed can no longer be read through it
+            if any([await contents.kept(keys, 1) for keys in ranges]):
                 (found.own if snapshot.device in (connection.home.node, *revoked) else found.others).append(snapshot)
-                break
     return found
 
 

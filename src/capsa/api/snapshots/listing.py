@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
-from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots, recount
+from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.needs.count import grade_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.core.files.names import Spellings
 from capsa.core.ids import format_id
+from capsa.core.snapshots.rules import COMPLETE, DAMAGED
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import shows
 from capsa.core.text.times import moment
+from capsa.errors import UnknownKindError
 
 
 class Snapshot(Struct, frozen=True):
@@ -21,7 +27,9 @@ class Snapshot(Struct, frozen=True):
     `files` and `size` (bytes) are those that it shows. `lacking` files and folders have too few copies, or had when
     another computer made it. `device` is the id of the computer that made it; `id` names the snapshot for good.
     One that a run made has the path of its `folder`. It is `partial` if the run could not store everything; the first
-    keys of what it did not read are in `unread`, and these are shown as they were before.
+    keys of what it did not read are in `unread`, and these are shown as they were before. It is `damaged`
+    if this computer knows that no node has a part of it. If not even its file can be read, it is `unreadable`, and only
+    its id, time and device are known.
     """
 
     name: str
@@ -35,11 +43,13 @@ class Snapshot(Struct, frozen=True):
     folder: str = ""
     partial: bool = False
     unread: tuple[str, ...] = ()
+    damaged: bool = False
+    unreadable: bool = False
 
     @property
     def complete(self) -> bool:
-        """Whether it is not partial, and all that it shows had its copies."""
-        return not self.lacking and not self.partial
+        """Whether it is neither partial nor damaged, and all that it shows had its copies."""
+        return not (self.lacking or self.partial or self.damaged or self.unreadable)
 
     @property
     def pinned(self) -> bool:
@@ -61,23 +71,54 @@ class Snapshot(Struct, frozen=True):
             found.run.folder.decode(errors="backslashreplace") if found.run else "",
             found.partial,
             found.run.unread if found.run else (),
+            damaged=isinstance(found, UnreadableSnapshot) and found.lost,
+            unreadable=isinstance(found, UnreadableSnapshot),
         )
 
 
 async def find_snapshots(connection: HomeConnection) -> list[StoredSnapshot]:
-    """Return all snapshots that this home knows, the oldest first."""
+    """Return all snapshots whose files this home can read, the oldest first."""
+    readable = [one for one in await _read_all(connection) if not isinstance(one, UnreadableSnapshot)]
+    return await recount(connection.link, readable, connection.home.node)
+
+
+async def find_unreadable(connection: HomeConnection) -> list[StoredSnapshot]:
+    """Return the other snapshots, but for those of other computers that are out of reach: these are gaps."""
+    unreadable = [one for one in await _read_all(connection) if isinstance(one, UnreadableSnapshot)]
+    return [one for one in unreadable if one.lost or one.device == connection.home.node]
+
+
+async def _read_all(connection: HomeConnection) -> list[StoredSnapshot]:
     contents = await connection.contents()
     state = frozenset[object](contents.roots.items())
     found = connection.snapshots.get(state)
     if found is None:
-        found = await read_snapshots(connection.link, contents, without_lost=True)
+        found = await read_snapshots(connection.link, contents, with_unreadable=True)
         connection.snapshots.clear()
-        if not contents.gaps and not contents.awaited:
+        if not (contents.gaps or contents.awaited or any(isinstance(one, UnreadableSnapshot) for one in found)):
             connection.snapshots[state] = found
-    return await recount(connection.link, found, connection.home.node)
+    return found
 
 
 async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> list[Snapshot]:
-    """Return all snapshots, or those that show a `folder`, the oldest first."""
-    found = await find_snapshots(connection)
-    return [Snapshot.of(one) for one in found if not folder or any(shows(one, key) for key in folder)]
+    """Return all snapshots, or those that may show a `folder`, the oldest first."""
+    link, damaged = connection.link, set[str]()
+    found = [*await find_snapshots(connection), *await find_unreadable(connection)]
+    found = [one for one in found if not folder or any(shows(one, key) for key in folder)]
+    with suppress(UnknownKindError):
+        if found and ((await ask_summary(link)).suspects_loss or any(one.record.lacking for one in found)):
+            damaged = {one.id for one in (await grade_snapshots(link, await connection.contents(), found)).damaged}
+    listed = (replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found)
+    return sorted(listed, key=lambda one: one.created)
+
+
+async def check_snapshot(connection: HomeConnection, made: Snapshot) -> Snapshot:
+    """Return a snapshot that was just made with what the node knows of the claims that it took over from others."""
+    summary = await glance_at_summary(connection.link)
+    if summary.is_all_replicated or (made.lacking and not summary.suspects_loss):
+        return made
+    stored = [one for one in await _read_all(connection) if one.id == made.id]
+    copies = (
+        (await grade_snapshots(connection.link, await connection.contents(), stored)).copies().get(made.id, COMPLETE)
+    )
+    return replace(made, lacking=made.lacking or int(copies != COMPLETE), damaged=copies == DAMAGED)

@@ -13,9 +13,11 @@ from typing import Final
 from blake3 import blake3
 
 from capsa.api.home.running_node import RETRY_SECONDS
+from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.errors import DiskError
 
 _FOLDER: Final = "snapshots"
+_RECONCILED: Final = "reconciled"
 
 
 class HomeNotes:
@@ -33,8 +35,23 @@ class HomeNotes:
     def write(self, name: str, data: bytes) -> None:
         new = self._folder / f"{name}.new"
         with suppress(OSError):
+            self._folder.mkdir(mode=0o700, exist_ok=True)
             new.write_bytes(data)
             new.replace(self._folder / name)
+
+
+def last_reconciled(root: Path) -> int | None:
+    """Return the Unix time at which the home's claims were last reconciled with its needed data."""
+    return int.from_bytes(HomeNotes(root).read(_RECONCILED), "big") or None
+
+
+def note_reconciled(root: Path, now: float) -> None:
+    HomeNotes(root).write(_RECONCILED, int(now).to_bytes(8, "big"))
+
+
+def is_reconciliation_due(root: Path, now: float) -> bool:
+    """Whether a week has passed since then, or the clock was set back by as much."""
+    return abs(now - (last_reconciled(root) or 0)) >= WEEK_SECONDS
 
 
 @asynccontextmanager

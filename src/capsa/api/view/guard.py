@@ -73,7 +73,7 @@ class BackedUpFolders:
             keys = KeyRange.under(FOLDER + SEPARATOR)
             counts = [await contents.drive(count_entries(root, keys)) for root in contents.roots.values()]
             if counts != self._found[0] or not contents.is_plain:
-                snapshots = await read_snapshots(sight.connection.link, contents, without_lost=True)
+                snapshots = await read_snapshots(sight.connection.link, contents)
                 owned = frozenset(one.prefix for one in snapshots if one.run and one.run.owns)
                 self._found = counts if contents.is_plain else None, owned
             self._roots = roots if contents.is_plain else None

@@ -14,6 +14,7 @@ from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.catalog.folds import TakenOver, fewer, take_over
 from capsa.client.catalog.salvage import Salvage
+from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.link import HomeLink
 from capsa.client.members import ask_forms
 from capsa.client.puts.sealer import Block
@@ -255,9 +256,9 @@ class CatalogTransaction:
 
         `ended` are claims of removed versions, at most `RELEASED_MAX` with one for each replaced page: they are
         released as soon as another node has the tree. `superseded` are claims of the same bytes as new ones: they are
-        released at once if all pages have their copies, else once the new claims have theirs, as `retired` ones always
-        are. Replaced pages are released at once, too, or kept until a later head for as long as somebody may need them;
-        if `more_follow`, until they are worth a release.
+        released at once if these can replace them and all pages have their copies, else once the new claims have
+        theirs, as `retired` ones always are. Replaced pages are released at once, too, or kept until a later head for
+        as long as somebody may need them; if `more_follow`, until they are worth a release.
 
         Some entries of the owner's silent devices are merged with the new ones (`capsa.client.catalog.folds`).
 
@@ -267,6 +268,9 @@ class CatalogTransaction:
         removes = any(isinstance(entry, RemovalEntry) and not is_note(entry) for entry in entries)
         if not renewing and (ended or superseded or removes):
             self.before.check_whole("Nothing can be removed now")
+        waiting = await find_irreplaceable(self._recorder.link, [(one.claim, one.successor) for one in superseded])
+        retired = [*retired, *(one for one in superseded if one.claim in waiting)]
+        superseded = [one for one in superseded if one.claim not in waiting]
         # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
         await self._recorder.retire(retired)
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())

@@ -11,14 +11,14 @@ from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
-from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll
-from capsa.core.ids import BlockId, NodeId
+from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll, HeardElsewhere, HearElsewhere
+from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
 """If fewer members answer, these could hide the newest catalogs."""
-_OWN_FILES: Final = ".capsa-"
+OWN_FILES: Final = ".capsa-"
 """How the keys of the small files begin that stand for snapshots."""
 _LOST: Final = (IntegrityError, NotFoundError, UnreachableError)
 
@@ -56,7 +56,7 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
     fallen_back = [device for device in contents.gaps if contents.partial[device]]
     unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
-    records = [BlockId(entry.root) async for view in contents.scan_all(_OWN_FILES) for entry in view.snapshots]
+    records = [BlockId(entry.root) async for view in contents.scan_all(OWN_FILES) for entry in view.snapshots]
     for some in batched(records, LIST_MAX):  # so that snapshots are listed while the others are off
         await link.ask(Gather(tuple(some)), Gathered)
     return Recovered(
@@ -83,3 +83,13 @@ async def _count_keys(contents: CurrentContents) -> int:
     async for _ in contents.scan():
         count += 1
     return count
+
+
+async def hear_elsewhere(link: HomeLink, network: NetworkId) -> tuple[HeardElsewhere, list[Head]]:
+    """Have the other nodes send the owner's heads, as to a new computer; return who answered, and the heads."""
+    reply = first = await link.ask(HearElsewhere(), HeardElsewhere)
+    heads = list(reply.heads)
+    while reply.last:
+        reply = await link.ask(HearElsewhere(reply.last), HeardElsewhere)
+        heads += reply.heads
+    return first, [Head.parse(signed, network) for signed in heads]

@@ -16,6 +16,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder, Replaced
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.counts import VersionCopies
+from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.copies.verification import prove_each
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
@@ -23,6 +24,7 @@ from capsa.core.catalog.moves import is_shared, note_of
 from capsa.core.catalog.notes import note_on
 from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.commands import PutsStale, StalePuts
+from capsa.core.copies.grades import Grade, Replication
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import DEFAULT_SHAPE, Kind, Shape
 from capsa.core.ids import ClaimId, NodeId
@@ -33,6 +35,7 @@ from capsa.errors import (
     NotFoundError,
     RefusedError,
     SurpriseError,
+    UnknownKindError,
     UnreachableError,
 )
 
@@ -85,6 +88,8 @@ class Catalog:
         self._owner = recorder.owner
         self._shape = shape
         self._given_up: set[ClaimId] = set()
+        self._out_of_reach: set[ClaimId] = set()
+        """Those of the versions that were given up which a node that is offline may still have."""
         self._expected: dict[str, Expected] = {}
         self.under_replicated: dict[ClaimId, VersionCopies] = {}
         """The versions that `prove` found to lack copies, until they are reported."""
@@ -97,25 +102,30 @@ class Catalog:
         """Return the copies of those versions that the home lacks or did not put, by their claims.
 
         Its node may know nothing of them: another device may have been lost before it sent the first copy, or this home
-        restored from an old backup. Versions that no node has now are given up: the same bytes, put again, replace
-        them.
+        restored from an old backup. Versions without a copy that counts are given up: the same bytes, put again,
+        replace them. Copies on nodes that are offline count, as far as the node knows of them.
         """
         proven = await prove_each(self._link, versions, home=self._owner.device, shape=self._shape)
-        self._given_up.update(copies.version.claim for copies in proven if not copies.present)
+        known = await ask_replication(self._link, (copies.version.claim for copies in proven if not copies.present))
+        if known and not await do_all_answer(self._link):
+            proven = [_with_offline(copies, known.get(copies.version.claim)) for copies in proven]
+            self._out_of_reach.update(claim for claim, one in known.items() if one.grade is not Grade.LOST)
+        self._given_up.update(copies.version.claim for copies in proven if not copies.durable)
         self.under_replicated.update(
-            (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.present
+            (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.durable
         )
         return {copies.version.claim: copies for copies in proven}
 
-    async def give_up_released(self, contents: CurrentContents, versions: Sequence[VersionEntry]) -> set[ClaimId]:
-        """Give up those versions whose removal lies in pages that cannot be had; return their claims.
+    async def give_up_released(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
+        """Give up those versions whose claims were released, as by a removal in missing pages; return their claims.
 
         They are listed, and their blocks may still be in the bin, but nothing keeps these.
         """
         released: set[ClaimId] = set()
-        for claims in batched([version.claim for version in versions] if contents.partial else [], LIST_MAX):
-            found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
-            released.update(claims[index] for index in found.indexes)
+        for claims in batched([version.claim for version in versions], LIST_MAX):
+            with suppress(UnknownKindError):  # a node of an older capsa still runs
+                found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
+                released.update(claims[index] for index in found.indexes)
         self._given_up |= released
         return released
 
@@ -213,13 +223,14 @@ class Catalog:
                     current = None  # keep both: each is better in one way
                 elif _would_end_cap(current, version):
                     current = None
+            if given_up and current and current.claim in self._out_of_reach and _would_end_cap(current, version):
+                current = None
             if current is not None and not transaction.before.gaps:  # else it stays as an older version
                 entries.append(
                     RemovalEntry(version.key, transaction.dot(len(entries)), transaction.lamport, (current.dot,))
                 )
-                if not given_up:  # nodes that still have some of its blocks keep them
-                    replaced = Replaced(current.claim, version.claim)
-                    (superseded if new.durable > current.copies else retired).append(replaced)
+                replaced = Replaced(current.claim, version.claim)
+                (superseded if new.durable > current.copies else retired).append(replaced)
             entry = replace(version, dot=transaction.dot(len(entries)), lamport=transaction.lamport)
             entries.append(entry)
             results[version.key] = entry
@@ -246,6 +257,13 @@ class Catalog:
             async for view in transaction.before.scan_all()
             for version in (*view.versions, *view.metadata)
         }
+
+
+def _with_offline(proven: VersionCopies, known: Replication | None) -> VersionCopies:
+    """Return the copies of a version that no node proves now, with those that offline holders are known to have."""
+    if known is None or known.grade >= Grade.UNKNOWN or not known.remote:
+        return proven
+    return replace(proven, durable=known.remote, wanted=known.goal, offline=known.remote, offloaded=True)
 
 
 def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:

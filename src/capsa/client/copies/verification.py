@@ -11,7 +11,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched, map_concurrently
-from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import BATCH_MAX, Holdings, VersionCopies, ask_copies, count_proven, is_own
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
@@ -100,7 +99,8 @@ async def find_copies(link: HomeLink, versions: Sequence[VersionEntry], *, home:
 class VerifiedVersion(Struct):
     """The findings for one version: blocks that lack copies, blocks that are lost, and damaged copies.
 
-    `key` is empty for the catalog. `copies` are those of the worst block.
+    `key` is empty for metadata. `copies` are those of the worst block. If it is in no catalog, `snapshot` has the id of
+    a snapshot that needs it.
     """
 
     key: str = ""
@@ -109,6 +109,7 @@ class VerifiedVersion(Struct):
     missing: int = 0
     lost: int = 0
     damaged: int = 0
+    snapshot: str = ""
 
     def add(self, findings: Iterable[Finding]) -> Self:
         """Add the findings for some of its blocks, and return itself."""
@@ -149,33 +150,35 @@ class CopyVerifier:
         The node has records of the versions that this home stored or inherited; the trees of the others are walked.
         """
         async for batch in abatched(versions, BATCH_MAX):
-            known = await self._verify_claims([version.claim for version in batch])
-            known = {at: found for at, found in known.items() if sum(one.blocks for one in found) >= batch[at].blocks}
-            # Of a claim that it has just inherited, the node knows no holder yet: all members must be asked.
-            known = {at: found for at, found in known.items() if all(one.durable or one.lost for one in found)}
-            unknown = [version for place, version in enumerate(batch) if place not in known]
-            walked = iter(await _once_a_pack(self._walk, unknown))
-            for place, version in enumerate(batch):
-                yield (
-                    VerifiedVersion(version.key).add(known[place])
-                    if place in known
-                    else replace(next(walked), key=version.key)
-                )
+            for found in await self.verify_versions(batch):
+                yield found
 
-    async def verify_catalog(self, contents: CurrentContents) -> VerifiedVersion:
-        """Return the findings for all pages of the catalog."""
-        found = VerifiedVersion()
-        async for batch in abatched(contents.pages(), BATCH_MAX):
-            known = await self._verify_claims([page.claim for _, page in batch])
-            others: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
-            for place, (device, page) in enumerate(batch):
-                if place in known:
-                    found.add(known[place])
-                else:
-                    others[device].append(BlockId(page.id))
-            for device, blocks in others.items():
-                await self._verify_blocks(found, blocks, device, contents.copies)
-        return found
+    async def verify_versions(self, batch: Sequence[VersionEntry]) -> list[VerifiedVersion]:
+        """Return the findings for up to `BATCH_MAX` versions, as `verify` does."""
+        known = await self._verify_claims([version.claim for version in batch]) if batch else {}
+        known = {at: found for at, found in known.items() if sum(one.blocks for one in found) >= batch[at].blocks}
+        # Of a claim that it has just inherited, the node knows no holder yet: all members must be asked.
+        known = {at: found for at, found in known.items() if all(one.durable or one.lost for one in found)}
+        unknown = [version for place, version in enumerate(batch) if place not in known]
+        walked = iter(await _once_a_pack(self._walk, unknown))
+        return [
+            VerifiedVersion(version.key).add(known[place]) if place in known else replace(next(walked), key=version.key)
+            for place, version in enumerate(batch)
+        ]
+
+    async def verify_pages(
+        self, found: VerifiedVersion, batch: Sequence[tuple[NodeId, ClaimId, BlockId]], copies: int
+    ) -> None:
+        """Add the findings for up to `BATCH_MAX` pages, each given with its device and its claim."""
+        known = await self._verify_claims([claim for _, claim, _ in batch])
+        others: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
+        for place, (device, _, block) in enumerate(batch):
+            if place in known:
+                found.add(known[place])
+            else:
+                others[device].append(block)
+        for device, blocks in others.items():
+            await self._verify_blocks(found, blocks, device, copies)
 
     async def _verify_claims(self, claims: Sequence[ClaimId]) -> dict[int, list[Finding]]:
         """Return the findings for those claims of which the home's node knows all parts, by their places."""

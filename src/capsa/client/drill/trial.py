@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import nullcontext
 from itertools import chain, islice
 from typing import Final, TypeAlias
@@ -13,26 +13,26 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched, map_concurrently
-from capsa.client.catalog.contents import Contents, LastingPages
+from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
+from capsa.client.catalog.recovery import OWN_FILES, hear_elsewhere
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.copies.verification import CopyVerifier
 from capsa.client.drill.link import DrillLink, Turn
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
+from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.client.snapshots.lookup import FOLDER, LISTING, read_snapshots
+from capsa.client.snapshots.lookup import FOLDER
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
-from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
-from capsa.core.control.catalog import DeviceReport, HeardElsewhere, HearElsewhere, TellDevice
+from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import CHUNK_SIZE, Kind, Root
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, format_id
-from capsa.core.snapshots.listing import pages_of, versions_on
 from capsa.core.text.times import rfc3339
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
@@ -73,6 +73,7 @@ class Trial:
         self._large, self._looking = asyncio.Lock(), asyncio.Lock()
         self._home_pages = LastingPages()
         self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
+        self._lost: list[VersionEntry] = []
         self._snapshots: dict[VersionEntry, str] = {}
         self._stored = self._files = self._size = self._missing = self._unlisted = 0
         self.suspects: dict[str, int] = {}
@@ -81,13 +82,16 @@ class Trial:
     async def run(self, suspects: Mapping[str, int]) -> Drill:
         """Return what came back; raises only what the link to the home's node does."""
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
-        heard = await self._hear()
+        heard, self._others.heads = await hear_elsewhere(self._link, self._owner.network)
         silent = tuple(node.name or format_id(node.node)[:12] for node in heard.silent)
         if heard.answered:
             try:
                 there = await self._read_catalog(known, all_answered=not silent)
                 async for some in abatched(self._choose(there, suspects), BATCH_MAX):
                     await map_concurrently(self._check, some)
+                await CopyVerifier(self._link).verify_versions(
+                    self._lost[:BATCH_MAX]
+                )  # so that the node counts the loss
             except _MISSING as error:
                 self._miss(Miss("", _reason_of(error)))
         elif (here := await read_contents(self._home, self._owner)).gaps or await here.views(KeyRange(), 1):
@@ -107,16 +111,6 @@ class Trial:
         self._order.on_miss(miss)
 
     # --- the lists of files
-
-    async def _hear(self) -> HeardElsewhere:
-        """Have the others send the owner's heads."""
-        reply = first = await self._link.ask(HearElsewhere(), HeardElsewhere)
-        heads = list(reply.heads)
-        while reply.last:
-            reply = await self._link.ask(HearElsewhere(reply.last), HeardElsewhere)
-            heads += reply.heads
-        self._others.heads = [Head.parse(signed, self._owner.network) for signed in heads]
-        return first
 
     async def _read_catalog(self, known: list[Head], *, all_answered: bool) -> CurrentContents:
         """Read the catalog by the others' heads, and name what it lacks of that by the heads `known` here."""
@@ -149,7 +143,7 @@ class Trial:
         short = (await self._link.ask(Unfinished(), UnfinishedReply)).short
         return Outcome.WAITING if any(line.durable == 1 for line in short) else Outcome.LOST
 
-    async def _choose(self, there: Contents, suspects: Mapping[str, int]) -> AsyncIterator[_Piece]:
+    async def _choose(self, there: CurrentContents, suspects: Mapping[str, int]) -> AsyncIterator[_Piece]:
         size = self._order.size
         sample = None if size is None else Sample(self._order.seed, size, suspects)
         async for version, source in self._versions(there):
@@ -164,49 +158,22 @@ class Trial:
         for piece in sample.chosen() if sample else ():
             yield piece
 
-    async def _versions(self, there: Contents) -> AsyncIterator[tuple[VersionEntry, VersionEntry]]:
+    async def _versions(self, there: CurrentContents) -> AsyncIterator[tuple[VersionEntry, VersionEntry]]:
         """Yield the versions of the catalog, then those that only snapshots show, each with the entry that keeps it."""
-        records: list[VersionEntry] = []
-        async for view in there.scan_all():
-            records += view.snapshots
-            for version in _kept([view]):
-                yield version, version
+        records = [entry async for view in there.scan_all(OWN_FILES) for entry in view.snapshots]
         missing = await self._others.gather(BlockId(entry.root) for entry in records)
-        for entry in records:
-            if entry.root in missing and await self._is_kept(entry) and not await self._is_written_off(entry):
-                folder, _, name = entry.key.partition(SEPARATOR)
-                reason = await self._why(lost=missing[BlockId(entry.root)])
-                self._miss(Miss("", reason, name) if folder == FOLDER else Miss(entry.key, reason))
-        last: dict[tuple[NodeId, str], PageRef | None] = {}
-        for snapshot in await read_snapshots(self._others, there, without_lost=True):
-            name = self._snapshots[snapshot.entry] = snapshot.name or rfc3339(snapshot.created)
-            series = snapshot.maker, snapshot.prefix
-            try:
-                async for version in self._only_in(snapshot.record.listing, last.get(series), there):
-                    yield version, snapshot.entry
-                last[series] = snapshot.record.listing
-            except _MISSING as error:
-                lost = _reason_of(error) is Outcome.LOST
-                self._unlisted += 1
-                if await self._is_kept(snapshot.entry):
-                    self._miss(Miss("", await self._why(lost=lost), name))
-
-    async def _only_in(
-        self, listing: PageRef | None, before: PageRef | None, there: Contents
-    ) -> AsyncIterator[VersionEntry]:
-        """Yield the versions in a snapshot's listing that neither the catalog has, nor the listing `before` it."""
-        earlier = Contents(self._others, {LISTING: before})
-        leaves, pages = await earlier.drive(pages_of(listing))
-        await self._others.gather(map(BlockId, pages))  # many at once, and all that can be had today
-        _, shared = await earlier.drive(pages_of(before))
-        for leaf in (leaf for leaf in leaves if leaf.child.page.id not in shared):
-            versions = await earlier.drive(versions_on(leaf))
-            for contents in (there, earlier):
-                views = await contents.look_up_all(version.key for version in versions)
-                seen = {version.cap for version in _kept(views.values())}
-                versions = [version for version in versions if version.cap not in seen]
-            for version in versions:
-                yield version
+        for entry in (one for one in records if one.root in missing and not one.key.startswith(FOLDER + SEPARATOR)):
+            if await self._is_kept(entry) and not await self._is_written_off(entry):
+                self._miss(Miss(entry.key, await self._why(lost=missing[BlockId(entry.root)])))
+        needed = await NeededData.open(self._others, there)
+        self._snapshots = {one.entry: one.name or rfc3339(one.created) for one in needed.snapshots}
+        async for version, need in needed.distinct_versions():
+            yield version, needed.select(need.snapshots)[0].entry if need.snapshots else version
+        lost = needed.select(needed.pages.lost)
+        for snapshot in needed.unreadable:
+            self._unlisted += 1
+            if await self._is_kept(snapshot.entry):
+                self._miss(Miss("", await self._why(lost=snapshot in lost), self._snapshots[snapshot.entry]))
 
     # --- files
 
@@ -223,6 +190,7 @@ class Trial:
             self._size += min(version.size, sum(map(len, parts)))
         elif await self._is_kept(source):
             if reason is Outcome.LOST and len(self.suspects) < NAMED_MAX:
+                self._lost.append(version)
                 self.suspects[version.page_id.hex()] = min(sink.place, max(0, version.size - 1))
             self._miss(Miss(version.key, reason, self._snapshots.get(source, "")))
 
@@ -270,7 +238,7 @@ class Trial:
         return not any(entry.dot in removal.removes for removal in view.removals)
 
     async def _is_written_off(self, record: VersionEntry) -> bool:
-        """Whether the record of a revoked computer is lost here, too: no command lists it, or could remove it."""
+        """Whether the schedule of a revoked computer is lost here, too: no command lists it, or could remove it."""
         revoked = (await self._link.ask(TellDevice(record.dot.device), DeviceReport)).revoked
         return revoked and any((await self._home.gather([BlockId(record.root)])).values())
 
@@ -282,10 +250,6 @@ class _Discard:
 
     def write(self, data: memoryview, /) -> None:
         self.place += len(data)
-
-
-def _kept(views: Iterable[KeyView]) -> list[VersionEntry]:
-    return [version for view in views for version in view.readable]
 
 
 def _reason_of(error: Exception) -> Outcome:

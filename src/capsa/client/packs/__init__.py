@@ -3,5 +3,5 @@
 `survey` finds those that are mostly dead, and `compactor` moves what lives in them. `conflicts` resolves what other
 computers did with those versions meanwhile.
 
-May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `puts`, `snapshots`.
+May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `needs`, `puts`, `snapshots`.
 """

@@ -19,10 +19,11 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.recorder import CatalogTransaction, Replaced
 from capsa.client.copies.offload import ask_room
+from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.files.blocks import entries_of
 from capsa.client.packs.index import PieceIndex
 from capsa.client.packs.outbox import Outbox, PackClaim
-from capsa.client.packs.survey import Need, Series, Survey
+from capsa.client.packs.survey import PackedNeed, Series, Survey
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.jobs import Progress, StoragePolicy
 from capsa.client.snapshots.maker import SnapshotService
@@ -52,7 +53,7 @@ _VERSIONS_MAX: Final = 1000
 class _Move(Struct, frozen=True):
     """A version on its way: its new claim, and its new root page."""
 
-    need: Need
+    need: PackedNeed
     claim: PackClaim
     root: Piece
 
@@ -87,7 +88,7 @@ class Compactor:
         finally:  # all that no entry of the catalog has got: snapshots have claims of their own
             await self._recorder.signer.give_up(self._claims)
 
-    async def _move(self, needs: Sequence[Need]) -> None:
+    async def _move(self, needs: Sequence[PackedNeed]) -> None:
         claims = await self._files.journal.open_again([(one.version.key, one.version.claim) for one in needs])
         self._claims += claims
         async with flat_task_group() as group:
@@ -98,10 +99,9 @@ class Compactor:
                 await outbox.send(packer)
         items = [move.claim.take_item() for move in moves]
         after = max(move.claim.parts for move in moves)
-        counts = await self._recorder.signer.commit_all([item for item, _ in items], number=after)
-        for move, durable in zip(moves, counts, strict=True):
-            if min(durable, move.claim.durable) < min(move.need.durable, Redundancy(move.need.version.copies).wanted):
-                raise _too_few_copies()
+        await self._recorder.signer.commit_all([item for item, _ in items], number=after)
+        if await find_irreplaceable(self._link, [(move.need.version.claim, move.claim.id) for move in moves]):
+            raise _too_few_copies()
         await self._drop_local_copies(moves)
         new = {
             identity_of(move.need.version): _moved(move, blocks) for move, (_, blocks) in zip(moves, items, strict=True)
@@ -129,7 +129,7 @@ class Compactor:
         room = await ask_room(self._link, [move.need.version.claim for move in moves])
         return room is not None and room.shed
 
-    async def _copy(self, need: Need, claim_id: ClaimId, outbox: Outbox) -> _Move:
+    async def _copy(self, need: PackedNeed, claim_id: ClaimId, outbox: Outbox) -> _Move:
         """Write the pages of a version anew, and those of its chunks that lie in the old packs."""
         version, shape = need.version, self._files.shape
         packer = self._packer(need)
@@ -180,7 +180,7 @@ class Compactor:
             self._progress(piece.stored)
         return piece
 
-    def _packer(self, need: Need) -> Packer:
+    def _packer(self, need: PackedNeed) -> Packer:
         if (group := (need.version.copies, need.version.kind is Kind.FILE, need.remote)) not in self._packers:
             secret, seed = self._recorder.owner.keys.convergence, self._files.entropy.take(ENTROPY_SIZE)
             self._packers[group] = Packer(secret, seed, self._files.shape)
@@ -194,7 +194,7 @@ def _too_few_copies() -> UnreachableError:
     )
 
 
-async def _in_batches(needs: AsyncIterator[Need]) -> AsyncIterator[list[Need]]:
+async def _in_batches(needs: AsyncIterator[PackedNeed]) -> AsyncIterator[list[PackedNeed]]:
     """Yield versions in the order of their packs, so that each is read once."""
     found = sorted([need async for need in needs], key=lambda need: (need.version.root, need.version.cap.offset))
     for start in range(0, len(found), _VERSIONS_MAX):

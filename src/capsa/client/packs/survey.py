@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import TypeAlias
 
@@ -13,17 +13,16 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
 from capsa.client.files.blocks import entries_of, unless_unreadable
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import shared_roots
-from capsa.core.catalog.pages import Page
 from capsa.core.control.claims import ClaimBlocks, TellBlocks
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pack_usage import Footprint, PackUsage, PackUse, estimate_use
 from capsa.core.files.pages import PieceRef, Shape
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.snapshots.listing import pages_of, versions_on
 from capsa.core.snapshots.record import SHARED
 
 Series: TypeAlias = tuple[NodeId, str]
@@ -46,7 +45,7 @@ class Rules(Struct, frozen=True):
         return is_meant and version.retain_until <= self.now and not is_published
 
 
-class Need(Struct, frozen=True):
+class PackedNeed(Struct, frozen=True):
     """A packed version that the catalog has, or a `series` of snapshots; it has so many `durable` copies.
 
     It is `movable` if the rules allow that, and this home can read all of it and answers for its claim.
@@ -74,7 +73,6 @@ class Survey:
         self._rules = rules
         self._shape = shape
         self._own: dict[NodeId, bool] = {}
-        self._shared: set[tuple[str, bytes]] = set()
         self._walked: dict[tuple[BlockId, int], tuple[PackUse, ...]] = {}
         self.usage = PackUsage()
         self.entries = Counter[Series | None]()
@@ -83,8 +81,8 @@ class Survey:
         """Whether any movable version has no local copy."""
 
     async def measure(self) -> None:
-        """Fill in `usage` and `entries`. Raises as `read_snapshots`, also for a page of a snapshot."""
-        remote: dict[Need, Footprint] = {}
+        """Fill in `usage` and `entries`. What an unreadable snapshot shows is not counted; its claims keep that."""
+        remote: dict[PackedNeed, Footprint] = {}
         async for need in self.needs():
             self.entries[need.series] += 1
             self.has_remote |= need.remote and need.movable
@@ -94,11 +92,11 @@ class Survey:
                 remote[need] = await self._footprint(need.version)
         await self._count_remote(remote)
 
-    async def _count(self, need: Need) -> None:
+    async def _count(self, need: PackedNeed) -> None:
         for use in await self._uses(need):
             use.add_user(need.series, movable=need.movable)
 
-    async def _count_remote(self, remote: Mapping[Need, Footprint]) -> None:
+    async def _count_remote(self, remote: Mapping[PackedNeed, Footprint]) -> None:
         """Count versions that span packs on other nodes: exactly if a pack seems sparse, otherwise by an estimate.
 
         Most packs contain a page of such a version, so reading all pages would download most of the backup.
@@ -128,7 +126,7 @@ class Survey:
             if not part:
                 return Footprint(version.key, version.packing.size, packs)
 
-    async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[Need]:
+    async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[PackedNeed]:
         """Yield each movable version in these packs once, those of the catalog first; only after `measure`."""
         uses, seen = {self.usage.packs[pack] for pack in packs}, set[Identity]()
         async for need in self.needs():
@@ -137,7 +135,7 @@ class Survey:
                 seen.add(name)
                 yield need
 
-    async def _uses(self, need: Need) -> Sequence[PackUse]:
+    async def _uses(self, need: PackedNeed) -> Sequence[PackUse]:
         """Count the pieces of a version, and return its packs; only the first one if its pages cannot be read."""
         version, packing = need.version, need.version.packing
         assert packing is not None
@@ -156,7 +154,7 @@ class Survey:
             self._walked[version.root, packing.offset] = tuple(uses)
         return tuple(uses)
 
-    async def _pieces(self, need: Need) -> AsyncIterator[_Piece]:
+    async def _pieces(self, need: PackedNeed) -> AsyncIterator[_Piece]:
         cap = need.version.cap
         place, refs = (cap.root, cap.offset), entries_of(cap, self._link.fetch, self._shape)
         if not need.remote:
@@ -168,7 +166,7 @@ class Survey:
         for piece in self._fetched[place]:
             yield piece
 
-    async def needs(self) -> AsyncIterator[Need]:
+    async def needs(self) -> AsyncIterator[PackedNeed]:
         """Yield the packed versions of the catalog, then those of snapshots; the latter maybe repeatedly."""
         async for some in abatched(self._found(), BATCH_MAX):
             counts = await ask_copies(self._link, [one[0] for one in some], home=self._home, prove=False)
@@ -176,23 +174,23 @@ class Survey:
                 must_wait = copies.offloaded and (copies.under_replicated or not copies.present)
                 durable = copies.durable if copies.counted and not must_wait else 0
                 movable = is_free and durable > 0 and self._rules.allow(version)
-                yield Need(version, series, movable, durable, copies.offloaded)
+                yield PackedNeed(version, series, movable, durable, copies.offloaded)
 
     async def _found(self) -> AsyncIterator[tuple[VersionEntry, Series | None, bool]]:
-        async for view in self._contents.scan_all():
-            self._shared |= {(view.key, root) for root in shared_roots(view.removals)}
-            for version in (one for one in (*view.versions, *view.metadata) if one.packing):
-                yield version, None, can_be_renewed(view, version) and await self._is_own(version.dot.device)
-        pages: dict[BlockId, Page] = {}
-        seen: set[tuple[Series, BlockId, bool]] = set()
-        for snapshot in await read_snapshots(self._link, self._contents):
-            series, listing = (snapshot.device, snapshot.prefix), open_snapshot(self._link, snapshot, pages)
-            is_free = await self._can_follow(snapshot)
-            for leaf in (await listing.drive(pages_of(snapshot.record.listing)))[0]:
-                if (series, leaf.child.page.id, is_free) not in seen:
-                    seen.add((series, leaf.child.page.id, is_free))
-                    for version in (one for one in await listing.drive(versions_on(leaf)) if one.packing):
-                        yield version, series, is_free and (version.key, version.root) not in self._shared
+        needed = await NeededData.open(self._link, self._contents)
+        async for need in needed.in_catalog():
+            if (view := need.view) and (version := need.version):
+                for one in view.metadata if version.is_folder_metadata else (version,):
+                    if one.packing:
+                        yield one, None, can_be_renewed(view, one) and await self._is_own(one.dot.device)
+        groups: defaultdict[tuple[Series, bool], int] = defaultdict(int)
+        for place, snapshot in enumerate(needed.snapshots):
+            groups[(snapshot.device, snapshot.prefix), await self._can_follow(snapshot)] |= 1 << place
+        async for batch in abatched((one async for one in needed.pages.versions() if one[0].packing), BATCH_MAX):
+            views = await self._contents.look_up_all(version.key for version, _ in batch)
+            for version, users in batch:
+                for series, is_free in (group for group, snapshots in groups.items() if users & snapshots):
+                    yield version, series, is_free and version.root not in shared_roots(views[version.key].removals)
 
     async def _can_follow(self, snapshot: StoredSnapshot) -> bool:
         return snapshot.name != SHARED and await self._is_own(snapshot.device)

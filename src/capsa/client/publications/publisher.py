@@ -12,19 +12,20 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeAlias
 
-from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import Recorder
-from capsa.client.link import HomeLink
+from capsa.client.copies.replication import ask_replication
+from capsa.client.publications.lookup import read_publications
 from capsa.client.snapshots.listings import (
-    ChangedKeys,
+    PUBLICATIONS,
     Notes,
     claims_in,
     current_in,
     find_changed,
+    lasting_batch,
     new_claim_in,
     note_name,
     store_written,
@@ -33,18 +34,16 @@ from capsa.client.snapshots.lookup import LISTING
 from capsa.client.thumbnails.index import find_thumbnails, if_readable, open_indexes
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.pages import PageRef, Place
-from capsa.core.control.claims import BATCH_SIZE
+from capsa.core.catalog.scan import KeyRanges
+from capsa.core.copies.grades import Grade
 from capsa.core.encoding import decode, encode
-from capsa.core.ids import ClaimId, NetworkId
+from capsa.core.ids import ClaimId
 from capsa.core.publications import (
     Folder,
-    ListPublications,
     Mark,
-    PublicationList,
     Publish,
     Published,
     PublishReply,
-    SignedPublication,
     combine,
     sign_publication,
 )
@@ -60,24 +59,12 @@ Change: TypeAlias = Callable[[Published], Awaitable[Sequence[Folder]]]
 """Returns the folders that are to be published in place of what is."""
 
 
-async def read_publications(link: HomeLink, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
-    """Return what members publish, as far as the home's node knows; with `own`, only this owner's, without waiting."""
-    values: list[SignedPublication] = []
-    after = b""
-    while True:
-        reply = await link.ask(ListPublications(own, after), PublicationList)
-        values += [SignedPublication.parse(value, network) for value in reply.values]
-        if not reply.last:
-            return values
-        after = reply.last
-
-
-async def _find_changed(catalog: Contents, indexes: Contents, seen: bytes) -> tuple[ChangedKeys, bytes]:
+async def _find_changed(catalog: Contents, indexes: Contents, seen: bytes) -> tuple[KeyRanges, bytes]:
     """Return where files or their thumbnails may have changed, as `find_changed` does."""
     files, leaves = await find_changed(catalog, seen)
     with if_readable():
         thumbnails, more = await find_changed(indexes, seen)
-        return ChangedKeys([*files.ranges(), *thumbnails.ranges()]), leaves + more
+        return KeyRanges([*files.ranges(), *thumbnails.ranges()]), leaves + more
     return files, leaves
 
 
@@ -89,7 +76,7 @@ class Publisher:
         self._link = recorder.link
         self._owner = recorder.owner
         self._notes = notes
-        self._batch = blake3(b"publications" + self._owner.device, key=self._owner.keys.catalog).digest(BATCH_SIZE)
+        self._batch = lasting_batch(recorder, PUBLICATIONS, self._owner.device)
         """The beginning of the claim ids of all listings that this home wrote."""
 
     async def published(self) -> Published:
@@ -169,7 +156,8 @@ class Publisher:
     async def _list(self, contents: CurrentContents, key: str, before: PageRef | None) -> PageRef | None:
         """Write what a folder holds now, in proportion to what changed; return where it begins, None if it is empty."""
         contents.check_whole("Published folders stay as they are")
-        own = set(await self.claims())
+        graded = await ask_replication(self._link, await self.claims())
+        own = {claim for claim, one in graded.items() if one.grade is not Grade.LOST}  # lost pages are written again
         noted, seen = self._noted(key)
         base = noted if noted is not None and noted.claim in own else before
         indexes = await open_indexes(self._link, contents)

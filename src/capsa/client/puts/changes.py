@@ -105,10 +105,13 @@ class ChangeDetector:
                 unread += [] if current is None else [current]
             else:
                 held.append((job, current))
-        released = await self._catalog.give_up_released(contents, [*(version for _, version in held), *unread])
-        known = {} if reread else await self._recall([pair for pair in held if pair[1].claim not in released])
+        known = {} if reread else await self._recall(held)
+        doubted = (version for job, version in held if contents.partial or job.key not in known)
+        released = await self._catalog.give_up_released([*doubted, *unread])
         for job, version in held:
-            if job.key in known:
+            if version.claim in released:
+                known.pop(job.key, None)
+            elif job.key in known:
                 statuses[job.key] = FileStatus(job, What.UNCHANGED, version, metadata=known[job.key])
         unknown = [(job, version) for job, version in held if job.key not in known]
         for some in batched(unknown, COMPARED_TOGETHER, size_max=STEP_SIZE, size=lambda pair: pair[1].size):
@@ -188,7 +191,7 @@ class ChangeDetector:
             copies = found.get(status.version.claim) if status.version else None
             if status.what is not What.UNCHANGED or status.version is None:
                 proven.append(status)
-            elif status.version.claim in released or (copies is not None and not copies.present):
+            elif status.version.claim in released or (copies is not None and not copies.durable):
                 proven.append(replace(status, what=What.LOST, seen=None))
             else:
                 proven.append(replace(status, seen=None) if copies is not None and copies.under_replicated else status)

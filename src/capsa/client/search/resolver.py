@@ -10,6 +10,7 @@ from msgspec import Struct
 from capsa.client.bin.listing import BlockCounts, ask_blocks
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import VersionCopies, ask_copies
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import Dot, VersionEntry
@@ -93,7 +94,7 @@ class Resolver:
         """Return what names the newest snapshot that shows each of these versions, if any does."""
         wanted, shown = {version.dot: version for version in versions}, dict[Dot, str]()
         if wanted and self._snapshots is None:
-            self._snapshots = (await read_snapshots(self._link, self._contents, without_lost=True))[::-1]
+            self._snapshots = (await read_snapshots(self._link, self._contents))[::-1]
         pages: dict[BlockId, Page] = {}  # most of which snapshots share
         last = None
         for snapshot in self._snapshots or ():
@@ -102,7 +103,11 @@ class Resolver:
             if snapshot.record.listing is None or snapshot.record.listing.id == last:
                 continue
             last = snapshot.record.listing.id
-            views = await open_snapshot(self._link, snapshot, pages).look_up_all({one.key for one in wanted.values()})
+            views: dict[str, KeyView] = {}
+            with unless_unreadable():
+                views = await open_snapshot(self._link, snapshot, pages).look_up_all(
+                    {one.key for one in wanted.values()}
+                )
             for view in views.values():
                 for version in view.versions:
                     if wanted.pop(version.dot, None) is not None:

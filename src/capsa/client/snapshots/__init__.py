@@ -4,5 +4,5 @@ Begin with `maker`. It writes one of the `listings`, claims the versions in it, 
 file into the catalog. `lookup` reads snapshots; `forget` frees what only they show; `revival` undoes that.
 `settings` keeps a computer's schedule in a file of the same kind.
 
-May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `puts`.
+May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `needs`, `puts`.
 """

@@ -8,8 +8,7 @@ Older versions that only forgotten snapshots showed leave the catalog: else a fi
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -17,27 +16,27 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import Branch
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.removal import VERSIONS_MAX, removal_entries
-from capsa.client.link import HomeLink
+from capsa.client.copies.replication import ask_replication
+from capsa.client.needs.releases import check_release
+from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.listings import claims_in
-from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, read_snapshots
+from capsa.client.snapshots.pages import ListingPages
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
-from capsa.core.catalog.pages import Page, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.status import Unfinished, UnfinishedReply
-from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.differences import Differences
-from capsa.core.snapshots.listing import UNCLAIMED, pages_of, versions_on
+from capsa.core.copies.holder_status import bits_of
+from capsa.core.ids import ClaimId, NodeId
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.core.snapshots.selector import shows
-from capsa.errors import ChangedError, IncompleteError, IntegrityError, NotFoundError
+from capsa.errors import ChangedError, IncompleteError
 
 TOGETHER: Final = 256
 """Snapshots whose files are changed with one head."""
@@ -57,7 +56,9 @@ class Forgetter:
     async def forget(self, snapshots: Sequence[StoredSnapshot]) -> None:
         """Hide these snapshots at once, and release the versions that only they show as soon as possible."""
         await self.check_whole()
-        for some in batched(snapshots, TOGETHER):
+        if unreadable := [one for one in snapshots if isinstance(one, UnreadableSnapshot)]:
+            await self._files.remove(unreadable)  # their claims are unknown: reconciliation finds them
+        for some in batched([one for one in snapshots if not isinstance(one, UnreadableSnapshot)], TOGETHER):
             await self._hide(some)
         await self.tidy()
 
@@ -74,7 +75,7 @@ class Forgetter:
         raise ChangedError("Another computer of yours keeps changing these snapshots.", "Run the command again.")
 
     async def check_whole(self) -> None:
-        """Raise `IncompleteError` unless all of the catalog and all snapshots in it can be read."""
+        """Raise `IncompleteError` while a part of another computer's catalog is out of reach."""
         await self._read()
 
     async def tidy(self) -> None:
@@ -97,8 +98,7 @@ class Forgetter:
             # A home that was restored from a backup may have learnt of its own later changes just now.
             found = await self._read()
             ending = {one.entry.key for one in written} & {one.entry.key for one in found if _is_pending(one)}
-            left = [one for one in found if one.record.state in (SnapshotState.WHOLE, SnapshotState.ENDING)]
-            await self._files.remove([one for one in found if one.entry.key in ending and await self._end(one, left)])
+            await self._files.remove(await self._end([one for one in found if one.entry.key in ending]))
 
     async def _read(self) -> list[StoredSnapshot]:
         contents = await self._recorder.contents()
@@ -126,15 +126,26 @@ class Forgetter:
         marks = {one.device: one for one in found if one.record.state is SnapshotState.RELEASED}
         return [(self._files.new_record(SnapshotState.RELEASED, device), marks.get(device)) for device in devices]
 
-    async def _end(self, snapshot: StoredSnapshot, left: list[StoredSnapshot]) -> bool:
-        """Release what nothing else shows; whether that could be found out."""
-        if snapshot.record.state is SnapshotState.BEGUN:
-            knows_all = await self._knows_all_claims_of(snapshot.device)
-            async for claims in claims_in(self._recorder, snapshot.record.batch):
-                await self._recorder.release(claims)
-            return knows_all
-        left.remove(snapshot)
-        return await self._release_unshared(snapshot, left)
+    async def _end(self, pending: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
+        """Release the claims of these snapshots that are not needed; return the snapshots that have none left."""
+        contents = await self._recorder.contents()
+        if Branch.AWAY in contents.branches.values():  # another copy of this home may have made further snapshots
+            return []
+        needed = await NeededData.open(self._recorder.link, contents)
+        begun = [one for one in pending if one.record.state is SnapshotState.BEGUN]
+        ended = await self._end_forgotten([one for one in pending if one not in begun], needed)
+        return ended + [one for one in begun if await self._end_abandoned(one, needed)]
+
+    async def _end_abandoned(self, snapshot: StoredSnapshot, needed: NeededData) -> bool:
+        """Release the claims of a snapshot whose maker died; return whether these were all."""
+        knows_all = await self._knows_all_claims_of(snapshot.device)
+        claims = {claim async for some in claims_in(self._recorder, snapshot.record.batch) for claim in some}
+        if claims:  # in a disk image, a snapshot may seem abandoned that was finished, and built on
+            claims -= {need.claim async for need in needed.of_snapshots() if need.claim in claims}
+            if _may_share_with_unreadable(snapshot, needed):
+                return False
+        await self._recorder.release(sorted(claims))
+        return knows_all
 
     async def _knows_all_claims_of(self, device: NodeId) -> bool:
         """Whether this home has a device's claims: its own, or those of a revoked one that all members have shown."""
@@ -143,56 +154,41 @@ class Forgetter:
         search = await self._recorder.link.ask(Unfinished(), UnfinishedReply)
         return not search.inheriting and not search.unasked and device in await self._recorder.transact(_revoked)
 
-    async def _release_unshared(self, snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> bool:
-        """Release the claims of a snapshot that its neighbours do not have; return whether these could be read.
+    async def _end_forgotten(self, snapshots: Sequence[StoredSnapshot], needed: NeededData) -> list[StoredSnapshot]:
+        """Release the claims of forgotten snapshots. Those with a claim that has to wait keep their pages till then."""
+        link, waiting = self._recorder.link, 0
+        pages = await ListingPages.read(link, [one.record.listing for one in snapshots])
 
-        A snapshot takes its claims from the last whole one. So if its whole neighbours lack a claim, all others do.
-        Neighbours that are being forgotten count, too: they need their pages until it is their turn.
-        """
-        link, beside, shared = self._recorder.link, list[Contents](), set[bytes]()
-        for other in _nearest(snapshot, left):
-            contents = open_snapshot(link, other)
-            try:
-                shared |= {page.claim for page in (await _pages(contents))[1].values()}
-            except (IntegrityError, NotFoundError):
-                if other.record.state is SnapshotState.WHOLE:
-                    return False  # what it shows is unknown
-            else:
-                beside.append(contents)
-        async for claims in abatched(self._unshared(open_snapshot(link, snapshot), beside, shared), LIST_MAX):
-            await self._recorder.release(claims)
-        return True
+        def doubtful() -> int:
+            return bits_of(place for place, one in enumerate(snapshots) if _may_share_with_unreadable(one, needed))
 
-    async def _unshared(
-        self, contents: Contents, beside: Sequence[Contents], shared: Collection[bytes]
-    ) -> AsyncIterator[ClaimId]:
-        """Yield the claims of a snapshot, on files and on its own pages, that those beside it do not have.
+        async for batch in abatched(pages.versions(skipping=needed.pages.users), VERSIONS_MAX):
+            check = await check_release(needed, [version for version, _ in batch])
+            in_doubt = doubtful()
+            for version, users in batch:
+                if users & in_doubt or version.claim in check.waiting:
+                    waiting |= users
+                    check.free.discard(version.claim)
+            await self._release(check.free)
+        waiting |= doubtful() | pages.out_of_reach
+        unshared = (
+            page for page, users in pages.users.items() if not users & waiting and page not in needed.pages.users
+        )
+        await self._release({page.claim for page in unshared})
+        return [one for place, one in enumerate(snapshots) if not waiting >> place & 1]
 
-        `shared` are the claims on their pages.
-        """
-        try:
-            leaves, pages = await _pages(contents)
-        except (IntegrityError, NotFoundError):  # they went when it was forgotten before, by another device
-            return
-        for leaf in leaves:
-            if leaf.child.page.claim in shared:
-                continue
-            try:
-                versions = await contents.drive(versions_on(leaf))
-            except (IntegrityError, NotFoundError):  # it is lost: what it named stays claimed
-                continue
-            kept = {
-                entry.claim
-                for one in beside
-                for view in (await one.look_up_all(entry.key for entry in versions)).values()
-                for entry in (*view.versions, *view.metadata)
-            }
-            for entry in versions:
-                if entry.claim not in kept and entry.claim != UNCLAIMED:
-                    yield entry.claim
-        for page_ref in pages.values():
-            if page_ref.claim not in shared:
-                yield ClaimId(page_ref.claim)
+    async def _release(self, claims: Collection[ClaimId]) -> None:
+        """Release claims, but not again: a snapshot that has to wait is looked at repeatedly."""
+        found = await ask_replication(self._recorder.link, sorted(claims))
+        await self._recorder.release([claim for claim, replication in found.items() if not replication.released])
+
+
+def _may_share_with_unreadable(snapshot: StoredSnapshot, needed: NeededData) -> bool:
+    """Whether a snapshot that stays, and cannot be read, may name claims of this one: a series shares them."""
+    return any(
+        other.device == snapshot.device and (other.prefix == snapshot.prefix or isinstance(other, UnreadableSnapshot))
+        for other in needed.unreadable
+    )
 
 
 async def _revoked(transaction: CatalogTransaction) -> Collection[bytes]:
@@ -204,79 +200,24 @@ def _is_pending(one: StoredSnapshot) -> bool:
     return one.record.state in (SnapshotState.BEGUN, SnapshotState.ENDING)
 
 
-def _nearest(snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
-    """Return the snapshots before and behind one: of those that are whole, and of those that are being forgotten."""
-    whole = [one for one in left if one.record.state is SnapshotState.WHOLE]
-    ending = [one for one in left if one.record.state is SnapshotState.ENDING]
-    return snapshot.neighbours(whole) + snapshot.neighbours(ending)
-
-
-async def _pages(contents: Contents) -> tuple[list[Place], dict[bytes, PageRef]]:
-    [root] = contents.roots.values()
-    return await contents.drive(pages_of(root))
-
-
 # --- older versions
 
 
-async def find_shown_only_by(
-    link: HomeLink, contents: Contents, going: Collection[StoredSnapshot], staying: Sequence[StoredSnapshot]
-) -> list[VersionEntry]:
+async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededData) -> list[VersionEntry]:
     """Return the versions, sorted by key, that a `going` snapshot shows and no `staying` one does.
 
-    Compares each with the next one, and the newest of a folder with the current `contents`. Versions on a lost page are
-    not returned, and so stay.
+    Versions that an unreadable snapshot may show are not returned: the catalog is the last way to reach them.
     """
-    pages: dict[BlockId, Page] = {}
-    opened = {one.entry.key: open_snapshot(link, one, pages) for one in (*going, *staying)}
-    found: dict[Dot, VersionEntry] = {}
-    for snapshot in going:
-        later = [one for one in (*going, *staying) if snapshot.is_before(one)]
-        after = opened[min(later, key=by_number).entry.key] if later else contents
-        differences = Differences(
-            [*opened[snapshot.entry.key].roots.values()],
-            [*after.roots.values()],
-            KeyRange.under(snapshot.prefix),
-            look=lambda version: version.dot,
-        )
-        with suppress(IntegrityError, NotFoundError):
-            while (one := await contents.drive(differences.next_one())) is not None:
-                if one.before is not None:
-                    found[one.before.dot] = one.before
-    nearest = {one.entry.key: one for snapshot in going for one in _nearest_in_time(snapshot, staying)}
-    for snapshot in nearest.values():
-        keys = {version.key for version in found.values() if shows(snapshot, version.key)}
-        try:
-            views = await opened[snapshot.entry.key].look_up_all(keys) if keys else {}
-        except (IntegrityError, NotFoundError):  # it may show all of them
-            found = {dot: version for dot, version in found.items() if version.key not in keys}
-            continue
-        for view in views.values():
-            for version in view.versions:
-                found.pop(version.dot, None)
-    return sorted(found.values(), key=lambda version: (version.key, version.dot))
-
-
-def _nearest_in_time(snapshot: StoredSnapshot, staying: Sequence[StoredSnapshot]) -> Iterator[StoredSnapshot]:
-    """Yield those made right before and after a snapshot, by each device and of each folder.
-
-    A version is current for one stretch of time: if others show it, one of these does.
-    """
-    groups: defaultdict[tuple[bytes, str], list[StoredSnapshot]] = defaultdict(list)
-    for one in staying:
-        if shows(one, snapshot.prefix) or shows(snapshot, one.prefix):
-            groups[one.device, one.prefix].append(one)
-    for group in groups.values():
-        earlier = [one for one in group if one.created <= snapshot.created]
-        later = [one for one in group if one.created >= snapshot.created]
-        yield from sorted(earlier, key=_age)[-1:]
-        yield from sorted(later, key=_age)[:1]
-        # Of the same device and folder, the numbers tell, too: the clock may have jumped.
-        yield from snapshot.neighbours(group)
-
-
-def _age(snapshot: StoredSnapshot) -> tuple[int, int]:
-    return snapshot.created, snapshot.number
+    pages = await ListingPages.read(staying.link, [one.record.listing for one in going])
+    shown = (version async for version, _ in pages.versions(skipping=staying.pages.users))
+    found = {(one.key, one.dot): one async for one in shown if not one.is_folder_metadata}
+    async for version, _ in staying.pages.versions([KeyRange.only(key) for key, _ in found]):
+        found.pop((version.key, version.dot), None)
+    for other in staying.unreadable:
+        found = {
+            name: one for name, one in found.items() if one.lamport > other.entry.lamport or not shows(other, one.key)
+        }
+    return [found[name] for name in sorted(found)]
 
 
 def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
@@ -286,10 +227,14 @@ def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[Version
     return [one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS]
 
 
-async def remove_superseded(recorder: Recorder, versions: Sequence[VersionEntry]) -> None:
+async def remove_superseded(recorder: Recorder, versions: Sequence[VersionEntry], staying: NeededData) -> None:
     """Remove those of these versions, which come by key, that are `superseded`: into the bin, as `capsa rm` does."""
+    now = recorder.clock.now()
     for some in batched(versions, VERSIONS_MAX):
-        await recorder.transact(partial(_remove, versions=some, now=recorder.clock.now()))
+        dots, views = {one.dot for one in some}, await staying.contents.look_up_all(one.key for one in some)
+        going = [one for view in views.values() for one in superseded(view, dots, now)]
+        free = (await check_release(staying, going)).free
+        await recorder.transact(partial(_remove, versions=[one for one in going if one.claim in free], now=now))
 
 
 async def _remove(transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:

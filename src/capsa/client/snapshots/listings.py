@@ -6,9 +6,7 @@ leaves the catalog had last time; without that note, all keys are compared.
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import AsyncIterator, Iterable, Sequence
-from itertools import accumulate
+from collections.abc import AsyncIterator, Sequence
 from typing import Final, Protocol
 
 from blake3 import blake3
@@ -17,13 +15,16 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import Recorder
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
-from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import ListingWriter, pages_of
 
+PUBLICATIONS: Final = b"publications"
+THUMBNAILS: Final = b"thumbnails"
+"""The purposes of a `lasting_batch`."""
 _VERSIONS_TOGETHER: Final = 1024
 """More entries than a leaf holds."""
 _PAGES_TOGETHER: Final = 32
@@ -43,33 +44,7 @@ class Notes(Protocol):
         ...
 
 
-class ChangedKeys:
-    """The ranges of keys in which a catalog may have changed."""
-
-    def __init__(self, ranges: Iterable[KeyRange]) -> None:
-        in_order = sorted(ranges, key=lambda one: one.low)
-        self._lows = [keys.low for keys in in_order]
-        self._highs = list(accumulate((keys.high for keys in in_order), _later))
-        """How far each range reaches, or any before it."""
-
-    def within(self, keys: KeyRange) -> bool:
-        """Whether any lie in this range."""
-        place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
-        return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
-
-    def ranges(self) -> list[KeyRange]:
-        """Return them in order, joined where they overlap."""
-        joined: list[KeyRange] = []
-        for low, high in zip(self._lows, self._highs, strict=True):
-            joined.append(KeyRange(joined.pop().low if joined and low in joined[-1] else low, high))
-        return joined
-
-
-def _later(one: str | None, other: str | None) -> str | None:
-    return None if one is None or other is None else max(one, other)
-
-
-async def find_changed(contents: Contents, seen: bytes) -> tuple[ChangedKeys, bytes]:
+async def find_changed(contents: Contents, seen: bytes) -> tuple[KeyRanges, bytes]:
     """Return where a catalog may differ from the one whose leaves were `seen`, and what to note of this one."""
     before = {seen[place : place + _NAME_SIZE] for place in range(0, len(seen), _NAME_SIZE)}
     ranges: list[KeyRange] = []
@@ -82,7 +57,7 @@ async def find_changed(contents: Contents, seen: bytes) -> tuple[ChangedKeys, by
             if name not in before:
                 high = None if leaf.below is None else leaf.below[0] + "\0"  # the key there may lie in both
                 ranges.append(KeyRange(leaf.child.key if place else "", high))
-    return ChangedKeys(ranges), b"".join(names)
+    return KeyRanges(ranges), b"".join(names)
 
 
 async def current_in(contents: Contents, folder: str, span: KeyRange) -> AsyncIterator[list[VersionEntry]]:
@@ -117,6 +92,11 @@ async def store_written(recorder: Recorder, writer: ListingWriter) -> None:
     """Store the pages of a listing that were written since the last call."""
     for pages in batched(writer.take_pages(), _PAGES_TOGETHER):
         await recorder.store_pages(pages)
+
+
+def lasting_batch(recorder: Recorder, purpose: bytes, device: NodeId) -> bytes:
+    """Return how the ids of all claims begin that a device makes for a purpose, and releases by a sweep of its own."""
+    return blake3(purpose + device, key=recorder.owner.keys.catalog).digest(BATCH_SIZE)
 
 
 def new_claim_in(recorder: Recorder, batch: bytes) -> ClaimId:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -14,18 +14,21 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.link import HomeLink
+from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
+from capsa.core.catalog.view import KeyView
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import parse_root
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.core.search.leaves import UnreadLeaves
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import (
+    BATCH_SIZE,
+    VERSION,
     FolderSnapshotRecord,
     InheritedRecord,
     RepackedRecord,
@@ -34,7 +37,7 @@ from capsa.core.snapshots.record import (
     was_forgotten,
 )
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
 """Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
@@ -102,15 +105,22 @@ class StoredSnapshot(Struct, frozen=True):
     def displaces(self) -> bool:
         return self.run is not None and not self.partial
 
-    def is_before(self, other: StoredSnapshot) -> bool:
-        """Whether it was made before another one by the same device, and of the same folder."""
-        return (self.device, self.prefix) == (other.device, other.prefix) and self.record.number < other.record.number
 
-    def neighbours(self, others: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
-        """Return those of some snapshots that its device made of the same folder right before and after it."""
-        in_order = sorted(others, key=by_number)
-        before = [one for one in in_order if one.is_before(self)]
-        return before[-1:] + [one for one in in_order if self.is_before(one)][:1]
+class UnreadableSnapshot(StoredSnapshot, frozen=True):
+    """A snapshot whose file cannot be read. Its record has only what the catalog tells: its computer, time and id."""
+
+    lost: bool = False
+    """Whether all nodes answered, and none has the file."""
+
+    @classmethod
+    def of(cls, view: KeyView, *, lost: bool) -> UnreadableSnapshot:
+        entry, *others = view.snapshots
+        batch = entry.claim[:BATCH_SIZE]
+        with suppress(ValueError):  # the key ends with the beginning of the id
+            batch = bytes.fromhex(entry.key[-BATCH_SIZE:]).ljust(BATCH_SIZE, b"\0")
+        created = max(0, entry.mtime_ns // 10**9)
+        record = SnapshotRecord(VERSION, SnapshotState.WHOLE, entry.dot.device, 0, created, "", "", batch)
+        return cls(entry, record, tuple(others), lost)
 
 
 def by_number(snapshot: StoredSnapshot) -> int:
@@ -152,31 +162,32 @@ async def open_snapshots(
 
 
 async def read_snapshots(
-    link: HomeLink,
-    contents: Contents,
-    *states: SnapshotState,
-    without_lost: bool = False,
-    on_unreachable: Callable[[UnreachableError], None] | None = None,
+    link: HomeLink, contents: Contents, *states: SnapshotState, with_unreadable: bool = False
 ) -> list[StoredSnapshot]:
     """Return the snapshots in these states, by default the whole ones, the oldest first.
 
-    Raises `UnreachableError` if one cannot be read now, `NotFoundError` if it is lost, unless the others are enough
-    (`without_lost`), and `FormatError` for one of a later capsa. One that another device wrote is left out instead,
-    and is a gap of the `contents`. With `on_unreachable`, that is called in place of raising `UnreachableError`.
+    One whose file cannot be read is left out or, `with_unreadable`, returned as an `UnreadableSnapshot`. If another
+    device wrote it and it is only out of reach, it is also a gap of the `contents`. Raises `FormatError` for one of a
+    later capsa.
     """
     views = [view async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
     records: dict[bytes, SnapshotRecord] = {}
+    out_of_reach = set[BlockId]()
     for some in batched([entry for view in views for entry in view.snapshots], LIST_MAX):
-        blocks = await fetch_small(link, contents, some, without_lost=without_lost, on_unreachable=on_unreachable)
+        blocks = await fetch_small(link, contents, some, out_of_reach)
         for entry in some:
             if entry.root not in blocks:
                 continue
             root = parse_root(unseal(entry.root_key, Label.SEAL_PAGE, blocks[BlockId(entry.root)]))
             records[entry.root] = SnapshotRecord.parse(root.inline)
-    found = []
+    found: list[StoredSnapshot] = []
     for view in views:
         known = [entry for entry in view.snapshots if entry.root in records]
         if not known:
+            if with_unreadable:
+                found.append(
+                    UnreadableSnapshot.of(view, lost=out_of_reach.isdisjoint(one.root for one in view.snapshots))
+                )
             continue
         entry, *others = sorted(known, key=lambda one: records[one.root].state, reverse=True)
         record = records[entry.root]
@@ -189,49 +200,27 @@ async def read_snapshots(
     )
 
 
-async def versions_shown(link: HomeLink, contents: Contents, keys: Iterable[str]) -> AsyncIterator[VersionEntry]:
-    """Yield the versions that snapshots show of these keys, and of some others, maybe repeatedly.
-
-    Pages that several snapshots share are read once, and pages without any of the keys not at all.
-    """
-    in_order, known = sorted(keys), set[bytes]()
-
-    def wanted(low: str, high: str | None) -> bool:
-        place = bisect_left(in_order, low)
-        return place < len(in_order) and (high is None or in_order[place] <= high)
-
-    for snapshot in await read_snapshots(link, contents, without_lost=True) if in_order else ():
-        unread = UnreadLeaves([snapshot.record.listing], known, wanted)
-        while (found := await contents.drive(unread.next_entries())) is not None:
-            for entry in found[1]:
-                if isinstance(entry, VersionEntry):
-                    yield entry
-        known |= unread.leaves | unread.inner
-
-
 async def fetch_small(
-    link: HomeLink,
-    contents: Contents,
-    entries: Sequence[VersionEntry],
-    *,
-    without_lost: bool,
-    on_unreachable: Callable[[UnreachableError], None] | None = None,
+    link: HomeLink, contents: Contents, entries: Sequence[VersionEntry], out_of_reach: set[BlockId] | None = None
 ) -> dict[BlockId, memoryview]:
-    """Return the blocks of these small files: most come together."""
+    """Return the blocks of these small files, without the lost ones: most come together.
+
+    Those that are `out_of_reach` are added to that set. Without it, one of this device raises `UnreachableError`.
+    """
     blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
     for entry in entries:
         if entry.root not in blocks:
             try:
                 blocks[BlockId(entry.root)] = await link.fetch(BlockId(entry.root), keep=True)
             except NotFoundError:
-                if not without_lost and not await contents.do_without(entry.dot.device, lost=True):
-                    raise
+                continue
             except LostConnectionError:
                 raise
-            except UnreachableError as error:
-                if on_unreachable is not None:
-                    on_unreachable(error)
-                elif not await contents.do_without(entry.dot.device, lost=False):
+            except UnreachableError:
+                is_gap = await contents.do_without(entry.dot.device, lost=False)
+                if out_of_reach is not None:
+                    out_of_reach.add(entry.root)
+                elif not is_gap:
                     raise
     return blocks
 
@@ -241,25 +230,19 @@ async def recount(link: HomeLink, snapshots: Sequence[StoredSnapshot], home: Nod
 
     Counts only those that this `home` made.
     """
-    pages: dict[BlockId, Page] = {}
-    lacking_on: dict[BlockId, int] = {}  # by leaf, since snapshots share most of them
-
-    async def count(snapshot: StoredSnapshot) -> int:
-        contents = open_snapshot(link, snapshot, pages)
-        leaves, _ = await contents.drive(pages_of(snapshot.record.listing))
-        new = {leaf.child.page.id: leaf for leaf in leaves if leaf.child.page.id not in lacking_on}
-        versions = ((name, entry) for name, leaf in new.items() for entry in await contents.drive(versions_on(leaf)))
-        counts = dict.fromkeys(new, 0)
-        async for batch in abatched(versions, BATCH_MAX):
-            found = await ask_copies(link, [entry for _, entry in batch], home=home, prove=False)
-            for (name, _), copies in zip(batch, found, strict=True):
-                counts[name] += copies.under_replicated or not copies.wanted  # none are wanted if it was never claimed
-        lacking_on.update(counts)
-        return sum(lacking_on[leaf.child.page.id] for leaf in leaves)
-
-    counted = list(snapshots)
-    for place, one in enumerate(snapshots):
-        if one.record.lacking and one.record.state is SnapshotState.WHOLE and one.device == home:
-            with suppress(IntegrityError, NotFoundError, UnreachableError):  # some of its own pages are not there
-                counted[place] = replace(one, record=replace(one.record, lacking=await count(one)))
-    return counted
+    whole = (one for one in snapshots if one.record.state is SnapshotState.WHOLE)
+    due = [one for one in whole if one.record.lacking and one.device == home]
+    pages, by_users = await ListingPages.read(link, [one.record.listing for one in due]), Counter[int]()
+    async for batch in abatched(pages.versions(), BATCH_MAX):
+        found = await ask_copies(link, [version for version, _ in batch], home=home, prove=False)
+        for (_, users), copies in zip(batch, found, strict=True):
+            by_users[users] += copies.under_replicated or not copies.wanted  # none are wanted if it was never claimed
+    lacking = {
+        one.entry.key: sum(count for users, count in by_users.items() if users >> place & 1)
+        for place, one in enumerate(due)
+        if not pages.unreadable >> place & 1
+    }
+    return [
+        replace(one, record=replace(one.record, lacking=lacking[one.entry.key])) if one.entry.key in lacking else one
+        for one in snapshots
+    ]

@@ -16,12 +16,11 @@ from msgspec.structs import asdict, replace
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import Recorder
-from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.replication import find_irreplaceable, glance_at_summary
 from capsa.client.files.blocks import blocks_of
 from capsa.client.puts.file_writer import Files
 from capsa.client.snapshots.forget import Forgetter
 from capsa.client.snapshots.listings import (
-    ChangedKeys,
     Notes,
     current_in,
     find_changed,
@@ -30,16 +29,16 @@ from capsa.client.snapshots.listings import (
     store_written,
 )
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
+from capsa.client.snapshots.pages import ListingPages
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, counted_claims, make_part
 from capsa.core.control.claims import Adopt, ClaimBlocks, TakeBack, TakenBack, TellBlocks
 from capsa.core.control.commands import Committed
-from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import UNCLAIMED, LeafEnds, ListingWriter, pages_of, spans_of, versions_on
@@ -52,7 +51,7 @@ from capsa.core.snapshots.record import (
     SnapshotState,
 )
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import IntegrityError, NotFoundError, UnreachableError
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
 _WAITING_MAX: Final = 8192
@@ -80,6 +79,10 @@ class SnapshotService:
     async def forget(self, snapshots: Sequence[StoredSnapshot]) -> None:
         """Forget snapshots, and release what only they show."""
         await self._forgetter.forget(snapshots)
+
+    async def tidy(self) -> None:
+        """Release what earlier commands had to leave of forgotten and abandoned snapshots."""
+        await self._forgetter.tidy()
 
     async def rename(self, snapshots: Sequence[StoredSnapshot], name: str) -> list[StoredSnapshot]:
         """Give snapshots of this device another name, or none; return those that were not forgotten meanwhile."""
@@ -118,16 +121,18 @@ class SnapshotService:
         record = self._begin(prefix, name, found).made_by(self._recorder.owner.device, run)
         is_catalog = earlier is None and shows is None and name != SHARED
         seen = self._seen(prefix, before.record if before else None) if is_catalog else b""
+        if seen and (await glance_at_summary(self._recorder.link)).suspects_loss:
+            seen = b""  # no leaf is taken over unread
         if earlier is not None:
             contents, record = open_snapshot(self._recorder.link, earlier), replace(record, created=earlier.created)
         changed, now_seen = await find_changed(contents, seen)
         begun = await self._files.write(record)
         try:
             whole = await self._write(record, contents, before, changed if seen else None, shows=shows)
-        except (IntegrityError, NotFoundError):
-            if before is None:
+        except (IntegrityError, NotFoundError, UnreachableError) as error:
+            if before is None or isinstance(error, LostConnectionError):
                 raise
-            # Some of its pages are lost. What was claimed until now is released, and all is claimed anew.
+            # Some of its pages cannot be read. What was claimed until now is released, and all is claimed anew.
             await self._forgetter.tidy()
             begun = await self._files.write(record := replace(record, batch=self._begin(prefix, name, found).batch))
             whole = await self._write(record, contents, None, None, shows=shows)
@@ -194,7 +199,7 @@ class SnapshotService:
         record: SnapshotRecord,
         contents: Contents,
         before: StoredSnapshot | None,
-        changed: ChangedKeys | None,
+        changed: KeyRanges | None,
         without: Sequence[KeyRange] = (),
         shows: Callable[[VersionEntry], bool] | None = None,
         moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
@@ -228,14 +233,13 @@ class SnapshotService:
         """
         last: dict[str, StoredSnapshot] = {}
         here = self._recorder.owner.device
-        # Two of one number would not be next to each other when one is forgotten.
         numbered = [one for one in found if one.device == here]
         for old in sorted(some, key=lambda one: (one.device == here, one.device, one.number)):
             if old.record.state is not SnapshotState.WHOLE:
                 continue
             prefix = old.prefix
             record = replace(self._begin(prefix, old.name, numbered), created=old.created)
-            if moved:
+            if moved is not _NONE_MOVED:
                 record = RepackedRecord(**asdict(record), maker=old.maker, run=old.run, first=bytes.fromhex(old.id))
             else:
                 record = record.made_by(old.maker, old.run)
@@ -248,6 +252,8 @@ class SnapshotService:
                 if old.device == here:  # another's would count as forgotten then (`was_forgotten`)
                     await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
                 continue
+            if moved and await self._loses_copies(whole, old):
+                raise _kept_as_it_is()
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
             )
@@ -255,6 +261,14 @@ class SnapshotService:
                 last[prefix] = written[0]
             else:  # another device has forgotten it meanwhile
                 await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in written])
+
+    async def _loses_copies(self, new: SnapshotRecord, old: StoredSnapshot) -> bool:
+        """Whether a page of a rewritten snapshot has fewer copies than the old one's root, as when a holder is full."""
+        link, root = self._recorder.link, old.record.listing
+        pages = await ListingPages.read(link, [new.listing])
+        return root is not None and bool(
+            await find_irreplaceable(link, [(root.claim, one.claim) for one in pages.users])
+        )
 
     async def _recount(self, found: list[StoredSnapshot]) -> list[StoredSnapshot]:
         """Record of earlier snapshots, but for shared ones, that they have their copies now; return all as they are."""
@@ -389,11 +403,7 @@ class _Draft:
             self._lacking += claimed.lacking
             failed = claimed.failed
             if (self._without or self._moved) and claimed.lacking and await self._keep_less(requests, failed):
-                # The old snapshot would take the claims with it that keep these files now.
-                raise UnreachableError(
-                    "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
-                    "Run the command again when more nodes answer, or forget the snapshot.",
-                )
+                raise _kept_as_it_is()  # the old snapshot would take the claims with it that keep these files now
         for one in waiting:
             if isinstance(one, Child):
                 self._writer.take_over(one)
@@ -404,20 +414,20 @@ class _Draft:
     async def _keep_less(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
         """Whether any new claim failed or, of a moved or inherited snapshot, may have fewer copies than the old."""
         link, home = self._recorder.link, self._recorder.owner.device
-        requests = [one for one in requests if one.version.claim != UNCLAIMED]
-        if any(one.claim in failed for one in requests):
-            return True
-        if not self._moved and (not isinstance(self._record, InheritedRecord) or self._record.maker == home):
-            return False
-        search = await link.ask(Unfinished(), UnfinishedReply)
-        all_counted = not search.inheriting and not search.unasked
-        old = await ask_copies(link, [one.version for one in requests], home=home)
-        new = await ask_copies(link, [replace(one.version, claim=one.claim) for one in requests], home=home)
-        lacking = [(now, before) for now, before in zip(new, old, strict=True) if now.under_replicated]
-        return not all(all_counted and now.durable >= before.durable for now, before in lacking)
+        is_inherited = isinstance(self._record, InheritedRecord) and self._record.maker != home
+        checked = (one for one in requests if one.claim in failed or self._moved or is_inherited)
+        pairs = [(one.version.claim, one.claim) for one in checked if one.version.claim != UNCLAIMED]
+        return bool(await find_irreplaceable(link, pairs))
 
     def _new_claim(self) -> ClaimId:
         return next(self._counted) if self._counted else new_claim_in(self._recorder, self._record.batch)
+
+
+def _kept_as_it_is() -> UnreachableError:
+    return UnreachableError(
+        "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
+        "Run the command again when more nodes answer, or forget the snapshot.",
+    )
 
 
 def _last_of(found: Sequence[StoredSnapshot], prefix: str) -> StoredSnapshot | None:

@@ -9,7 +9,7 @@ from capsa.client.bin.rewind import find_released
 from capsa.client.catalog.contents import Contents
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.jobs import Progress, Stored
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
@@ -37,11 +37,15 @@ class Revival:
 
         One of the same name and time that shows something else, as after `rm --from-snapshots`, is forgotten.
         """
-        unread = list[UnreachableError]()
-        wanted = await read_snapshots(self._link, past, without_lost=True, on_unreachable=unread.append)
-        for reason in unread:
-            yield Stored("a snapshot of that time", error=reason)
-        today = await read_snapshots(self._link, await self._files.catalog.contents(), without_lost=True)
+        found = await read_snapshots(self._link, past, with_unreadable=True)
+        wanted = [one for one in found if not isinstance(one, UnreadableSnapshot)]
+        for one in found:
+            if isinstance(one, UnreadableSnapshot) and not one.lost:
+                reason = UnreachableError(
+                    "No node that answers has its file.", "Try again when more nodes are running."
+                )
+                yield Stored("a snapshot of that time", error=reason)
+        today = await read_snapshots(self._link, await self._files.catalog.contents())
         last, right, outdone = dict[str, StoredSnapshot](), list[StoredSnapshot](), list[StoredSnapshot]()
         for old in (one for one in wanted if any(one.prefix in keys for keys in KeyRange.of_folder(folder))):
             twins = [one for one in today if _label(one) == _label(old) and one not in right]

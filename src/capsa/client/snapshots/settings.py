@@ -37,7 +37,7 @@ async def read_settings_records(
     views = await contents.look_up_all(keys)
     records: dict[NodeId, SettingsRecord] = {}
     for some in batched([view.snapshots[0] for view in views.values() if view.snapshots], LIST_MAX):
-        blocks = await fetch_small(link, contents, some, without_lost=True)
+        blocks = await fetch_small(link, contents, some)
         for entry in (one for one in some if one.root in blocks):
             with suppress(FormatError, IntegrityError):
                 root = parse_root(unseal(entry.root_key, Label.SEAL_PAGE, blocks[BlockId(entry.root)]))

@@ -15,11 +15,19 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
-from capsa.client.snapshots.listings import Notes, claims_in, find_changed, new_claim_in, note_name, store_written
+from capsa.client.snapshots.listings import (
+    THUMBNAILS,
+    Notes,
+    claims_in,
+    find_changed,
+    lasting_batch,
+    new_claim_in,
+    note_name,
+    store_written,
+)
 from capsa.client.thumbnails.index import fetch_thumbnail, if_readable, open_indexes
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import NewPage, PageRef
-from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.files.caps import Cap
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of, versions_on
@@ -177,4 +185,4 @@ class IndexWriter:
         return {claim async for some in claims_in(self._recorder, self._batch_of(device)) for claim in some}
 
     def _batch_of(self, device: NodeId) -> bytes:
-        return blake3(b"thumbnails" + device, key=self._recorder.owner.keys.catalog).digest(BATCH_SIZE)
+        return lasting_batch(self._recorder, THUMBNAILS, device)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Container
+from collections.abc import Container, Iterable
+from itertools import accumulate
 from operator import attrgetter
 
 from msgspec import Struct
@@ -115,3 +116,29 @@ def count_entries(root: PageRef | None, keys: KeyRange) -> Steps[int]:
             else:
                 ahead.append(place)
     return count
+
+
+class KeyRanges:
+    """Several ranges of keys, which may overlap."""
+
+    def __init__(self, ranges: Iterable[KeyRange]) -> None:
+        in_order = sorted(ranges, key=lambda one: one.low)
+        self._lows = [keys.low for keys in in_order]
+        self._highs = list(accumulate((keys.high for keys in in_order), _later))
+        """How far each range reaches, or any before it."""
+
+    def within(self, keys: KeyRange) -> bool:
+        """Whether any lie in this range."""
+        place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
+        return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
+
+    def ranges(self) -> list[KeyRange]:
+        """Return them in order, joined where they overlap."""
+        joined: list[KeyRange] = []
+        for low, high in zip(self._lows, self._highs, strict=True):
+            joined.append(KeyRange(joined.pop().low if joined and low in joined[-1] else low, high))
+        return joined
+
+
+def _later(one: str | None, other: str | None) -> str | None:
+    return None if one is None or other is None else max(one, other)

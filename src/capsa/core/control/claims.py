@@ -107,6 +107,37 @@ class SnapshotClaims(Message, frozen=True, array_like=True):
     after: Annotated[bytes, Meta(max_length=16)] = b""
 
 
+# --- reconciliation
+
+
+class ListClaims(Message, frozen=True, array_like=True):
+    """Ask for this home's live claims in the claim parts behind a digest, and for the `inherited` ones if wanted."""
+
+    code = 290
+    after: Annotated[bytes, Meta(max_length=32)] = b""
+    inherited: bool = False
+
+
+class ClaimList(Message, frozen=True, array_like=True):
+    """Some `claims`, and the digest to go on `after`, which is empty at the end.
+
+    `in_progress` are the places of those that belong to an unfinished put, or wait for their replacement. While the
+    node is `withholding` releases, the other members may still read a catalog that names further claims.
+    """
+
+    code = 291
+    claims: Claims16
+    in_progress: Indexes
+    after: Annotated[bytes, Meta(max_length=32)]
+    withholding: bool
+
+
+class RepeatReleases(Message, frozen=True, array_like=True):
+    """Have the members fetch the owner's releases that they missed. The reply is `Done`."""
+
+    code = 292
+
+
 # --- the bin
 
 

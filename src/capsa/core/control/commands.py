@@ -519,6 +519,8 @@ _REPLIES: Replies = {
     claims.Adopt: Committed,
     claims.BatchClaims: claims.ClaimsOfBatch,
     claims.SnapshotClaims: claims.ClaimsOfBatch,
+    claims.ListClaims: claims.ClaimList,
+    claims.RepeatReleases: Done,
     claims.Whereabouts: claims.WhereaboutsReply,
     claims.BinHolders: status.HoldersReply,
     claims.TakeBack: claims.TakenBack,

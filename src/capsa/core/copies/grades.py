@@ -15,7 +15,7 @@ from msgspec import Meta, Struct
 from capsa.core.copies.holder_status import ClaimRange, HolderStatus, count_copies
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
-from capsa.core.messages import LIST_MAX, Claims16, Count, Counts, Id, Message, Root
+from capsa.core.messages import LIST_MAX, Claims16, Count, Counts, Id, Message, Root, Text
 
 
 class Grade(IntEnum):
@@ -40,11 +40,39 @@ _GRADES: Final = len(Grade)
 _QUICK_SECONDS: Final = 0.2
 
 
+class Replication(Struct, frozen=True, array_like=True, gc=False):
+    """How well one claim is replicated."""
+
+    grade: Grade
+    remote: Count = 0
+    """Copies of its worst block on computers other than its home, however long these have been offline."""
+    goal: Count = 0
+    """How many such copies are wanted."""
+    claimed: bool = True
+    """Whether the node knows the whole claim, and no release of it."""
+    exact: bool = True
+    """Whether `remote` is all: no member that could not be asked may have further copies."""
+    released: bool = False
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the claim is live, and has all copies that are wanted on other computers."""
+        return self.claimed and self.grade is not Grade.LOST and self.remote >= self.goal
+
+    def can_replace(self, old: Replication) -> bool:
+        """Whether this claim is live, and has the lesser of its goal and the copies of an `old` one."""
+        if old.released or old.grade is Grade.LOST or self.is_complete:
+            return True
+        return self.claimed and self.grade is not Grade.LOST and old.exact and self.remote >= old.remote
+
+
 def grade_own(status: CopyStatus, *, at_home: bool, whole: bool = True) -> Grade:
     """Grade a claim by its receipts. Its copies count one `at_home`, which is gone unless the store is `whole`."""
     away, gone = status.durable - at_home, at_home and not whole
+    if status.durable <= gone:
+        return Grade.LOST
     if not away:
-        return Grade.LOST if gone or not at_home else Grade.ALONE if status.under_replicated else Grade.UNCOPIED
+        return Grade.ALONE if status.under_replicated else Grade.UNCOPIED
     if gone or status.under_replicated:
         return Grade.SHORT
     return Grade.ASLEEP if status.offline == away else Grade.SAFE
@@ -86,18 +114,21 @@ class Marks(Struct, frozen=True, array_like=True):
 
     These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads
     that may name them; and the node's further `knowledge`: of claim parts, and of which holders answer.
+    `interference` changes when another computer, or another copy of this home, may have ended claims of this one.
     """
 
     heads: Root = b""
     faults: Root = b""
     knowledge: Root = b""
+    interference: Root = b""
 
 
 class FileCount(Struct, frozen=True, array_like=True):
     """How many current `files` had each grade, `at` a Unix time.
 
     `rest` is the worst grade of all else that the catalog needs: earlier versions, snapshots, and its own pages.
-    `only_snapshots`: there are some, and no current file.
+    `only_snapshots`: there are some, and no current file. `damaged` has the ids of the first snapshots that cannot be
+    restored whole.
     """
 
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
@@ -105,6 +136,7 @@ class FileCount(Struct, frozen=True, array_like=True):
     marks: Marks = Marks()
     at: Count = 0
     only_snapshots: bool = False
+    damaged: Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)] = ()
 
     @property
     def worst(self) -> Grade:
@@ -117,9 +149,10 @@ class FileCount(Struct, frozen=True, array_like=True):
 
 
 class SummarizeGrades(Message, frozen=True, array_like=True):
-    """Ask how the owner's claims are kept, those of all computers."""
+    """Ask how the owner's claims are kept, those of all computers. With `at_once`, no member is asked first."""
 
     code = 250
+    at_once: bool = False
 
 
 class GradeSummary(Message, frozen=True, array_like=True):
@@ -156,6 +189,19 @@ class GradeSummary(Message, frozen=True, array_like=True):
         )
 
     @property
+    def suspects_loss(self) -> bool:
+        """Whether needed data may be lost or unclaimed, which only a walk over all of it can tell."""
+        if self.current is not None:
+            return self.current.worst >= Grade.UNKNOWN
+        count = self.count or FileCount((0,) * _GRADES)
+        return max(self.worst, count.worst) >= Grade.UNKNOWN or count.marks.interference != self.marks.interference
+
+    @property
+    def is_all_replicated(self) -> bool:
+        """Whether all claims that the node knows have the copies that they want, and none seems to be missing."""
+        return self.worst not in (Grade.SHORT, Grade.ALONE) and not self.wanted and not self.suspects_loss
+
+    @property
     def is_count_due(self) -> bool:
         """Whether the files should be counted now. During a put or a search, the result would be outdated at once."""
         resting = self.resting and not self.is_loss_outdated
@@ -177,8 +223,11 @@ class GradeClaims(Message, frozen=True, array_like=True):
 
 
 class Grades(Message, frozen=True, array_like=True):
+    """The grade of each claim, and the same with `details`, which nodes of capsa 0.3.0 leave out."""
+
     code = 253
     grades: Annotated[tuple[Grade, ...], Meta(max_length=LIST_MAX)]
+    details: Annotated[tuple[Replication, ...], Meta(max_length=LIST_MAX)] = ()
 
 
 class KeepCount(Message, frozen=True, array_like=True):

@@ -89,12 +89,15 @@ def counting_holders(
 
 
 def count_copies(
-    claims: Collection[ClaimRange], held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus]
+    claims: Collection[ClaimRange],
+    held: Mapping[NodeId, int],
+    statuses: Mapping[NodeId, HolderStatus],
+    damaged: int = 0,
 ) -> dict[ClaimId, CopyStatus]:
     """Return the copies of each claim of a part.
 
     `held` has, for each holder, the blocks that it gave a receipt for, as set bits by index. The home has all that are
-    not offloaded. A node without a status counts as lost.
+    neither offloaded nor `damaged`. A node without a status counts as lost.
     """
     present = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.PRESENT]
     left = present + [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.OFFLINE]
@@ -115,6 +118,10 @@ def count_copies(
             later = changes >> claim.first + 1 or 1 << len(claims)
             alike = range(claim.first, claim.first + (later & -later).bit_length())
         found[claim.claim] = status
+        if not claim.offloaded and damaged >> claim.first & (1 << claim.blocks) - 1:
+            durable = min(_least([*left, ~damaged], claim), status.durable, claim.copies)
+            online = min(_least([*present, ~damaged], claim), durable)
+            found[claim.claim] = CopyStatus(durable, status.wanted, durable - online)
     return found
 
 

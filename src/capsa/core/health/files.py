@@ -10,9 +10,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.core.control.claims import BIN_DAYS, BinShare
 from capsa.core.control.status import PeerLine, StatusReply
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary
-from capsa.core.text.quantities import count_of, join
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import MONTHS, WEEKDAYS, moment
 
 _NAMED_MAX: Final = 3
@@ -44,6 +46,8 @@ class FileFacts(Struct, frozen=True):
     silent: tuple[PeerLine, ...] = ()
     locked: bool = False
     paused_until: datetime | None = None
+    binned: BinShare | None = None
+    """What the owner has in this node's bin; known only while a holder is full."""
 
     @property
     def others(self) -> int:
@@ -142,6 +146,11 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
         return replace(judged, advice=_count_anew(facts)) if old else judged
     advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa repair' to see which."
     sentence = f"{_some(count, '', grade)} could not be found on any computer{when}."
+    if count.damaged:
+        names = [one[:ID_SHOWN] for one in count.damaged[:_NAMED_MAX]] + ["others"] * (len(count.damaged) > _NAMED_MAX)
+        damaged = f"Snapshot {names[0]} is damaged" if len(names) == 1 else f"Snapshots {join(names)} are damaged"
+        sentence = f"{sentence} {damaged}." if count.of(grade) else f"{damaged}{when}."
+        advice = "Back up again: that repairs what is still on the disk. 'capsa verify' names the lost files."
     safety = Safety.LOST if grade is Grade.LOST else Safety.RISK
     return FileJudgment(safety, sentence, f"{advice} {_count_anew(facts)}" if old else advice, is_problem=True)
 
@@ -156,7 +165,7 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
     if full := list(dict.fromkeys(one.name for one in status.refusing)):
         sentence = f"{lack}: {join(full)} {'has' if len(full) == 1 else 'have'} no more room for you."
         advice = "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person."
-        return FileJudgment(Safety.RISK, sentence, advice, is_problem=True)
+        return FileJudgment(Safety.RISK, sentence, f"{advice} {_tell_what_frees_space(facts, now)}", is_problem=True)
     if facts.silent and wanted > status.alive:
         waiting = f"{_some(count, 'waits', *grades)} for {'it' if len(facts.silent) == 1 else 'them'}."
         if count is not None and count.of(*grades) == count.of(Grade.ALONE) > 0:
@@ -167,6 +176,21 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
         return FileJudgment(Safety.WORKING, sentence, _INVITE, is_problem=True)
     end = f", done {tell_end(now, status.repair_seconds)}" if status.repair_seconds else ""
     return FileJudgment(Safety.WORKING, f"{lack}; they are being made{end}.", _leave_on(facts), is_problem=True)
+
+
+def _tell_what_frees_space(facts: FileFacts, now: datetime) -> str:
+    """Say how to get space back at full holders. Keep rules spare the last copied snapshot."""
+    days, binned = facts.status.shortest_bin or BIN_DAYS, facts.binned
+    advice = (
+        "To free space there, delete large files and back up, thin out snapshots with 'capsa forget --keep-last N' "
+        "(the last one that has copies always stays), or run 'capsa compact'. "
+        f"The space returns after {count_of(days, 'day')}, or when they run 'capsa bin empty'."
+    )
+    if binned is None:
+        return advice
+    until = moment(binned.until).astimezone(now.tzinfo) + timedelta(days=days - (facts.status.bin_days or days))
+    when = _date(max(until, now), now)
+    return f"{advice} Up to {show_size(binned.size)} that you removed earlier will be free by {when}."
 
 
 def _judge_waiting(

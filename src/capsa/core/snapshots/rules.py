@@ -9,6 +9,8 @@ Unlike restic:
 - Snapshots that have a name are all kept, and no rule counts them: a person made them, or others have caps of them.
 - Complete backups are kept as if there were no other snapshots: none that is partial, or shows only what was stored,
   takes their place.
+- The last runs are kept whatever their dates are, and so is the newest of the snapshots with the most copies: a backup
+  that a full holder refused does not take the place of one that it has.
 - A pause that is longer than the time of `keep-within` does not count for it: maybe the clock jumped ahead, and restic
   would forget all that was before.
 - Days are those of the computer that applies the rule. restic takes those of the one that made a snapshot.
@@ -18,7 +20,7 @@ Unlike restic:
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, tzinfo
 from typing import Final, Generic, TypeVar
 
@@ -33,6 +35,9 @@ from capsa.errors import UsageError
 
 KEEP_ALL: Final = 1_000_000
 """More snapshots than there can be; what `unlimited` means."""
+COMPLETE: Final = 256
+DAMAGED: Final = -1
+"""In place of a snapshot's number of copies: it has all that are wanted; it cannot be restored whole."""
 
 S = TypeVar("S", bound=Dated)
 
@@ -100,6 +105,10 @@ def parse_keep_within(text: str) -> int:
     return parse_duration(text)
 
 
+def _by_date(snapshot: Dated) -> tuple[float, ...]:
+    return snapshot.created, snapshot.number
+
+
 def apply_rules(
     rules: KeepRules,
     snapshots: Sequence[S],
@@ -107,10 +116,13 @@ def apply_rules(
     zone: tzinfo | None = None,
     *,
     computer: Callable[[S], bytes] = lambda snapshot: snapshot.device,
+    run_order: Callable[[S], tuple[float, ...]] = _by_date,
+    copies: Sequence[Mapping[str, int]] = (),
 ) -> tuple[KeptSnapshot[S], ...]:
     """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule.
 
-    `computer` tells whose a snapshot is: those of a computer and of its successor are one series.
+    `computer` tells whose a snapshot is: those of a computer and of its successor are one series. `run_order`
+    sorts a series without the clock. Each of `copies` is an estimate of the snapshots' copies, by their ids.
     """
     if not rules:
         raise UsageError("No rule says which snapshots to keep.", "Give one, such as --keep-daily 30.")
@@ -124,13 +136,29 @@ def apply_rules(
         for index in group:
             reasons[index] += _spared(snapshots[index], now)
         past = [index for index in group if not reasons[index]]
-        past.sort(key=lambda index: (snapshots[index].created, snapshots[index].number), reverse=True)
+        past.sort(key=lambda index: _by_date(snapshots[index]), reverse=True)
         for counted, displaces in ((past, False), ([index for index in past if snapshots[index].displaces], True)):
             ordered = [snapshots[index] for index in counted]
             for place, reason in [*_kept_by_count(rules, ordered, zone), *_kept_within(rules.within, ordered)]:
                 if ordered[place].displaces is displaces:
                     reasons[counted[place]].append(reason)
+        for order in (run_order, _by_date):  # after a disk image was put back, only the dates are in order
+            series = sorted(group, key=lambda index: order(snapshots[index]), reverse=True)
+            for place, reason in _kept_in_any_case(rules, [snapshots[index] for index in series], copies):
+                reasons[series[place]] = reasons[series[place]] or [reason]
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
+
+
+def _kept_in_any_case(
+    rules: KeepRules, last_first: Sequence[Dated], copies: Sequence[Mapping[str, int]]
+) -> Iterator[tuple[int, str]]:
+    """Yield the places of the last runs and of the newest best-replicated snapshot, also among complete backups."""
+    backups = [place for place, one in enumerate(last_first) if one.displaces]
+    yield from ((place, "last run") for place in (0, *backups[: max(1, rules.last)]))
+    for estimate in copies:
+        counts = [estimate[one.id] for one in last_first]
+        for places in filter(None, (backups, list(range(len(counts))))):
+            yield max(places, key=counts.__getitem__), "has the most copies"
 
 
 def _spared(snapshot: Dated, now: float) -> list[str]:

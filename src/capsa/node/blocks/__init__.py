@@ -3,5 +3,5 @@
 `sender` sends and `fetcher` fetches them, in the order that `placement` gives; `arrivals` stores and sends those of a
 running put, and `transfers` counts them all.
 
-May use, of the packages beside it: `members`, `peers`.
+May use, of the packages beside it: `members`, `peers`, `state`.
 """

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 from itertools import chain
 
@@ -32,6 +32,7 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
+from capsa.node.state.copies import OpenQuestion
 from capsa.stores.base import BlockStore, first_of
 
 _AT_ONCE = 2
@@ -58,6 +59,8 @@ class Fetcher(Component):
         self._links = peers.links
         self._placement = placement
         self._transfers = transfers
+        self.on_lacking: Callable[[Mapping[NodeId, Set[BlockId]], OpenQuestion], Awaitable[None]] | None = None
+        """Is told which nodes answered that they lack a block, when no node could give it."""
         self._dial_again_at = float("-inf")
         self._sought = set[BlockId]()
         """Blocks for which `gather` dialled in vain. Then it asks those within reach: a returning node connects."""
@@ -195,16 +198,13 @@ class Fetcher(Component):
 
     async def fetch_remote(self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None) -> Buffer:
         """Return the block's bytes from another node, if given one `among` these; the rest is as for `fetch`."""
-        nodes = [node for node in self._placement.readers(block) if among is None or node in among]
         without = set[NodeId]()
-        found = await self._get_first(nodes, block, size, without)
-        if found is None:
-            others = (node for node in self._members.others() if among is None or node in among)
-            finders = await self.find({node: [block] for node in others if node not in nodes})
-            without.update(node for node, has in finders.items() if not has)
-            found = await self._get_first([node for node, has in finders.items() if has], block, size, without)
-        if found is not None:
-            return found
+        with self._state.copies.asking() as asking:
+            if (found := await self._search(block, size, among, without)) is not None:
+                return found
+            if self.on_lacking is not None and among is None:  # a drill reports by the counts that it began with
+                with suppress(DiskError, NoSpaceError):  # the next audit finds the loss again
+                    await self.on_lacking({node: {block} for node in sorted(without)}, asking)
         silent = len(set(self._members.others()) - without)
         if silent:
             raise UnreachableError(
@@ -215,6 +215,18 @@ class Fetcher(Component):
             "No node of the network has a block that is needed.",
             "It was removed or is lost. Ask the person who stored the file.",
         )
+
+    async def _search(
+        self, block: BlockId, size: int, among: Container[NodeId] | None, without: set[NodeId]
+    ) -> Buffer | None:
+        """Ask the likely holders for a block, then all other nodes; add those that lack it to `without`."""
+        nodes = [node for node in self._placement.readers(block) if among is None or node in among]
+        if (found := await self._get_first(nodes, block, size, without)) is not None:
+            return found
+        others = (node for node in self._members.others() if among is None or node in among)
+        finders = await self.find({node: [block] for node in others if node not in nodes})
+        without.update(node for node, has in finders.items() if not has)
+        return await self._get_first([node for node, has in finders.items() if has], block, size, without)
 
     async def _get_first(
         self, nodes: Sequence[NodeId], block: BlockId, size: int, without: set[NodeId]

@@ -16,11 +16,14 @@ from capsa.core.control.claims import (
     Adopt,
     BatchClaims,
     ClaimBlocks,
+    ClaimList,
     ClaimsOfBatch,
+    ListClaims,
+    RepeatReleases,
     SnapshotClaims,
     TellBlocks,
 )
-from capsa.core.control.commands import Committed
+from capsa.core.control.commands import Committed, Done
 from capsa.core.copies.offload import freed_sizes
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
@@ -74,11 +77,14 @@ class ClaimHandlers(Component):
         self._gossiper = peers.gossiper
         self._replicator = replication.replicator
         self._offloader = replication.offloader
+        self._releases = replication.releases
         self.handlers: Handlers = {
             TellBlocks: self._tell_blocks,
             Adopt: self._adopt,
             BatchClaims: self._batch_claims,
             SnapshotClaims: self._snapshot_claims,
+            ListClaims: self._list_claims,
+            RepeatReleases: self._repeat_releases,
         }
 
     async def _tell_blocks(self, session: Session, message: TellBlocks, payload: memoryview) -> Answer:
@@ -149,3 +155,26 @@ class ClaimHandlers(Component):
                         found.update((item.claim, places[block]) for block in item.ids if block in places)
         page = sorted(one for one in found.items() if one[0] > message.after)[:LIST_MAX]
         return ClaimsOfBatch(tuple(claim for claim, _ in page), tuple(place for _, place in page)), ()
+
+    async def _list_claims(self, session: Session, message: ListClaims, payload: memoryview) -> Answer:
+        """Look in the store, which also has the claims whose copies are not counted."""
+        claims: list[ClaimId] = []
+        after = b""
+        for digest in (one for one in await self._store.parts(self._config.owner) if one > message.after):
+            part = await self._storage.readable_part(digest)
+            if part and (part.home == self._config.node or (message.inherited and self._members.is_inherited(part))):
+                released = set(await self._segments.released_in(digest))
+                live = [item.claim for item in part.items if item.claim not in released]
+                if len(claims) + len(live) > LIST_MAX:
+                    break
+                claims += live
+            after = digest
+        else:
+            after = b""
+        in_progress = await self._on_disk(self._state.claims.in_progress, claims)
+        places = tuple(place for place, claim in enumerate(claims) if claim in in_progress)
+        return ClaimList(tuple(claims), places, after, bool(await self._on_disk(self._state.claims.withheld))), ()
+
+    async def _repeat_releases(self, session: Session, message: RepeatReleases, payload: memoryview) -> Answer:
+        await self._releases.request_reviews()
+        return Done(), ()

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from blake3 import blake3
 from msgspec.structs import replace
 
+from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.control.commands import Done
 from capsa.core.copies import grades as g
-from capsa.core.copies.grades import Grade, KeptCount, Marks, grade_own, rest_after
+from capsa.core.copies.grades import Grade, KeptCount, Marks, Replication, grade_own, rest_after
 from capsa.core.copies.holder_status import SILENT, HolderStatus
+from capsa.core.copies.redundancy import CopyStatus, Redundancy
+from capsa.core.ids import ClaimId
 from capsa.errors import DiskError, NoSpaceError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -20,6 +24,7 @@ from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peers.stack import PeerStack
+from capsa.node.state.claims import RELEASED_ELSEWHERE
 from capsa.node.state.tables import EMPTIED, REFILLING
 from capsa.runtime import loop_time
 
@@ -44,6 +49,7 @@ class GradeHandlers(Component):
         self._liveness = peers.liveness
         self._census = replication.census
         self._auditor = replication.auditor
+        self._damage = replication.damage
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
         self._catalog = catalog
@@ -57,6 +63,8 @@ class GradeHandlers(Component):
         self.handlers: Handlers = {g.SummarizeGrades: self._tell, g.GradeClaims: self._grade, g.KeepCount: self._keep}
 
     async def _tell(self, session: Session, message: g.SummarizeGrades, payload: memoryview) -> Answer:
+        if message.at_once:
+            return await self._find_summary(), ()
         count = self._passing or (await self._recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
@@ -69,6 +77,7 @@ class GradeHandlers(Component):
         kept, statuses, faults = await self._recall(), self._liveness.holders(), self._census.faults()
         heads, others = self._members.own_heads(), self._census.other_heads().values()
         short = await self._on_disk(self._copies.under_replicated_lines)
+        short += [(status.durable, status.wanted) for status in await self._damage.summarize()]
         uploading = await self._on_disk(self._state.claims.any_open, sorted(self._active.all()))
         asleep = await self._on_disk(self._copies.has_asleep, statuses)
         whole, digests = await self._is_whole(), [head.digest for head in heads]
@@ -84,10 +93,12 @@ class GradeHandlers(Component):
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
         # A put that is continued makes files of claims that the last count excused.
         may_name = digests if short or self._uncopied[1] else ()
+        interference = await self._on_disk(self._state.value, RELEASED_ELSEWHERE), len(self._members.chain.foreign)
         marks = Marks(
             _hash(digests),
             _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
             _hash(parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked),
+            _hash(interference) if any(interference) else b"",
         )
         return g.GradeSummary(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
@@ -116,31 +127,65 @@ class GradeHandlers(Component):
         claims = message.claims
         if len(message.blocks) != len(claims):
             raise ProtocolError("Each claim needs its number of blocks.")
-        own, _ = await self._on_disk(self._copies.statuses, claims, self._liveness.holders())
+        own, _ = await self._damage.count(claims, self._liveness.holders())
         counted = await self._on_disk(self._copies.block_counts, claims)
         offloaded = await self._on_disk(self._state.offloaded.whole, claims)
         watched, whole, sure = await self._census.grade(claims), await self._is_whole(), await self._is_sure()
-        grades, unasked = [], self._search.unasked
-        everyone = dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
-        is_any_gone = any(status is not None and not status.durable for status in own)
-        hoped = (await self._on_disk(self._copies.statuses, claims, everyone))[0] if is_any_gone else own
-        for claim, blocks, status, hope, found in zip(claims, message.blocks, own, hoped, counted, strict=True):
-            grade, known = watched.get(claim, (Grade.UNKNOWN, 0))
-            if status is not None and found >= blocks:
-                grade = grade_own(status, at_home=claim not in offloaded, whole=whole)
+        recorded, hoped = await self._count_with_absent(claims, own)
+        uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
+        released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
+        unasked, missing = bool(self._search.unasked), Grade.LOST if sure else Grade.UNKNOWN
+
+        def describe(place: int, claim: bytes) -> Replication:
+            status, receipts, hope, blocks = own[place], recorded[place], hoped[place], message.blocks[place]
+            if status and receipts and hope and counted[place] >= blocks:
+                at_home = claim not in offloaded
+                grade = grade_own(status, at_home=at_home, whole=whole)
                 # The unasked may have what a revoked computer stored, and holders that are off for long may return.
-                grade = min(grade, Grade.UNKNOWN) if unasked or (hope and hope.offline) else grade
-            elif grade is Grade.UNKNOWN or known < blocks:
-                grade = Grade.LOST if sure else Grade.UNKNOWN
-            grades.append(grade)
-        return g.Grades(tuple(grades)), ()
+                grade = min(grade, Grade.UNKNOWN) if unasked or hope.offline else grade
+                is_exact = not unasked and not self._search.under_way
+                return Replication(grade, max(0, receipts.durable - at_home), status.wanted - at_home, exact=is_exact)
+            found, known = watched.get(claim, (None, 0))
+            if found is None or known < blocks or claim in released:
+                return Replication(missing, claimed=False, exact=sure, released=claim in released)
+            return replace(found, grade=missing if found.grade is Grade.UNKNOWN else found.grade, exact=sure)
+
+        details = [describe(place, claim) for place, claim in enumerate(claims)]
+        lost = {claims[place] for place, one in enumerate(details) if one.grade is Grade.LOST and one.claimed}
+        if lost and whole:
+            better = await self._reconsider(sorted(lost), offloaded)
+            details = [
+                replace(one, grade=better.get(claim, one.grade)) for claim, one in zip(claims, details, strict=True)
+            ]
+        return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
+
+    async def _reconsider(self, lost: Sequence[bytes], offloaded: Mapping[ClaimId, Redundancy]) -> dict[bytes, Grade]:
+        """Return better grades for those claims without copies whose blocks other claims keep, or may keep."""
+        members, found = set(self._members.others()), dict[bytes, Grade]()
+        if not members.issubset(self._liveness.present()):  # a snapshot may show the files of another computer
+            batches = await self._on_disk(self._state.offloaded.batches)
+            adopted = {
+                claim for claim, wanted in offloaded.items() if not wanted.shed and claim[:BATCH_SIZE] in batches
+            }
+            found |= dict.fromkeys(adopted.intersection(lost), Grade.UNKNOWN)
+        return found | dict.fromkeys(await self._damage.find_held_otherwise(lost, members), Grade.ALONE)
+
+    async def _count_with_absent(
+        self, claims: Sequence[bytes], counted: Sequence[CopyStatus | None]
+    ) -> tuple[Sequence[CopyStatus | None], Sequence[CopyStatus | None]]:
+        """Count claims again as if every member returned: by their receipts alone, and with local damage."""
+        if not any(status is not None and status.under_replicated for status in counted):
+            return counted, counted
+        everyone = dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
+        recorded, _ = await self._on_disk(self._copies.statuses, claims, everyone)
+        return recorded, (await self._damage.count(claims, everyone))[0]
 
     async def _keep(self, session: Session, message: g.KeepCount, payload: memoryview) -> Answer:
         self._rest_until = loop_time() + rest_after(message.milliseconds / 1000)
         others, summary, count = self._census.other_heads(), await self._find_summary(), message.count
         if count.marks.heads == summary.marks.heads:
             if count.marks != summary.marks or summary.uploading:  # its grades may be those of any moment between
-                count = replace(count, marks=Marks(count.marks.heads))
+                count = replace(count, marks=Marks(count.marks.heads, interference=count.marks.interference))
             self._passing = count if g.is_passing(count, self._kept.count, summary) else None
             if self._passing is None:
                 await self._remember(checked=set(others.values()), count=count)

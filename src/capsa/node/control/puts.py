@@ -37,6 +37,7 @@ class PutHandlers(Component):
         self._replicator = replication.replicator
         self._offloader = replication.offloader
         self._releases = replication.releases
+        self._damage = replication.damage
         self._collector = maintenance.collector
         self._active = maintenance.active_puts
         self._rate = RecentRate(MEASURED_SECONDS)
@@ -127,7 +128,7 @@ class PutHandlers(Component):
     async def _copies(self, session: Session, message: c.Copies | c.CopiesWithout, payload: memoryview) -> Answer:
         claims, without = message.claims, message.nodes if isinstance(message, c.CopiesWithout) else ()
         statuses = self._liveness.holders() | {NodeId(node): HolderStatus.LOST for node in without}
-        known, offline = await self._on_disk(self._state.copies.statuses, claims, statuses)
+        known, offline = await self._damage.count(claims, statuses)
         found = [one or CopyStatus(0, 0) for one in known]
         emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
         lost = emptied or self._pins.failure is not None or self._config.node in without  # the home's own copies

@@ -216,7 +216,10 @@ class StatusHandlers(Component):
         blocks = tuple(BlockId(block) for block in message.ids)
         here = set(await self._storage.segments.present(blocks))
         others = () if message.here_only else self._peers.links.within_reach()
-        found = await self._replication.survey.prove(blocks, dict.fromkeys(range(len(blocks)), others), here=here)
+        with self._state.copies.asking() as asking:
+            found = await self._replication.survey.prove(blocks, dict.fromkeys(range(len(blocks)), others), here=here)
+            if not all(found.holders[index] or block in here for index, block in enumerate(blocks)):
+                await self._replication.damage.strike(found.lacking_among(blocks), asking)
         lines = [q.NodeHolds(self._config.node, tuple(i for i, block in enumerate(blocks) if block in here))]
         lines += [
             q.NodeHolds(node, tuple(i for i in range(len(blocks)) if node in found.holders[i])) for node in others

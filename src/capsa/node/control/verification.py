@@ -75,6 +75,7 @@ class Verifier(Component):
         self._placement = replication.placement
         self._survey = replication.survey
         self._fetcher = replication.fetcher
+        self._damage = replication.damage
         self._replicator = replication.replicator
         self._orphans = replication.orphans
         self._orphaned = False
@@ -168,6 +169,7 @@ class Verifier(Component):
         for digest, some in answers.items():
             await self._survey.record(digest, some)
         self._replicator.check(answers)
+        await self._damage.strike(found.lacking_among([block.id for block in blocks]), asking)
         return list(dict.fromkeys(block.part for block in blocks if block.copies.under_replicated))
 
     # --- what another device stored
@@ -182,7 +184,14 @@ class Verifier(Component):
         statuses, device = self._liveness.holders(), NodeId(message.device)
         copies = self._storage.copy_rule(self._config.owner).wanted(message.copies)
         blocks = [_Block(BlockId(block), 0, Redundancy(copies)) for block in dict.fromkeys(message.ids)]
-        found = await self._ask(blocks, dict.fromkeys(range(len(blocks)), self._liveness.present()), deep=message.deep)
+        asked = dict.fromkeys(range(len(blocks)), self._liveness.present())
+        with self._copies.asking() as asking:
+            found = await self._ask(blocks, asked, deep=message.deep)
+            if any(block.damaged or block.copies.under_replicated for block in blocks):
+                await self._damage.strike(found.lacking_among([block.id for block in blocks]), asking)
+        for block in blocks if copies and statuses.get(device) is HolderStatus.PRESENT else ():
+            if device not in block.held and not block.damaged:  # only that device knows if it wants a local copy
+                block.redundancy = Redundancy(copies, shed=True)
         offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():

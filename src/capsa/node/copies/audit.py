@@ -22,13 +22,14 @@ from capsa.core.members.choices import CopyRule
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.damage import KnownDamage
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
-from capsa.node.state.copies import HeldBlocks, PartHeld
+from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartHeld
 from capsa.runtime import wait_at_most
 
 _log = logging.getLogger(__name__)
@@ -57,6 +58,7 @@ class Auditor(Component):
         survey: Survey,
         replicator: Replicator,
         inheritance: Inheritance,
+        damage: KnownDamage,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -66,6 +68,7 @@ class Auditor(Component):
         self._survey = survey
         self._replicator = replicator
         self._inheritance = inheritance
+        self._damage = damage
         self._comparer = InventoryComparer(context, peers)
         self._begun = False
         self._rule: CopyRule | None = None
@@ -329,7 +332,7 @@ class Auditor(Component):
                 if held != known.held and self._peers.members.is_inherited(part):
                     await self._inheritance.recount(part)
                 if held != known.held or not known.confirmed:
-                    await self._note(part.digest, node, HeldBlocks(known.held, held, asking))
+                    await self._note(part, node, HeldBlocks(known.held, held, asking), asking)
             if held != known.held and known.confirmed:
                 released = set(await self._storage.segments.released_in(part.digest))
                 lacking = [part.blocks[index] for index in indexes_of(known.held & ~held)]
@@ -360,15 +363,15 @@ class Auditor(Component):
                 with self._copies.asking() as asking:
                     if await self._survey.sends(node, block):
                         return 0
-                    everywhere = bits_of(index for index, one in enumerate(part.ids) if one == block)
-                    await self._note(part.digest, node, HeldBlocks(everywhere, 0, asking))
+                    await self._damage.strike({node: {block}}, asking)
                 return int(known.confirmed > 0)
         return 0
 
-    async def _note(self, digest: bytes, node: NodeId, answer: HeldBlocks) -> None:
-        await self._survey.record(digest, {node: answer})
-        if answer.held != answer.asked:
-            self._replicator.check([digest])
+    async def _note(self, part: ClaimPart, node: NodeId, answer: HeldBlocks, asking: OpenQuestion) -> None:
+        await self._survey.record(part.digest, {node: answer})
+        if lost := {part.ids[index] for index in indexes_of(answer.asked & ~answer.held)}:
+            self._replicator.check([part.digest])
+            await self._damage.strike({node: lost}, asking)
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import AsyncIterator, Sequence, Set
+from collections.abc import AsyncIterator, Mapping, Sequence, Set
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -20,10 +20,10 @@ from msgspec.structs import replace
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.grades import Grade, grade_other, rest_after
-from capsa.core.copies.holder_status import ClaimRange, bits_of
+from capsa.core.copies.grades import Grade, Replication, grade_other, rest_after
+from capsa.core.copies.holder_status import ClaimRange, HolderStatus, bits_of, count_copies
 from capsa.core.copies.inventories import unpack_sums
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.features import SUMS
 from capsa.core.messages import SUMMED_MAX, Find, Found, GetPartSums, PartSums
 from capsa.errors import CapsaError, ProtocolError
@@ -154,19 +154,37 @@ class Census(Component):
         """Return the nodes that have some of the blocks."""
         return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.claimed}
 
-    async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Grade, int]]:
-        """Return the grade, and the number of known blocks, of those of these claims that are watched."""
+    async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Replication, int]]:
+        """Return how those of these claims that are watched are replicated, and the number of their known blocks."""
         rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
-        statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Grade, int]]()
+        statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Replication, int]]()
+        members = dict.fromkeys((self._config.node, *self._peers.members.others()), HolderStatus.OFFLINE)
         rule = self._storage.copy_rule(self._config.owner)
         for claim, digest, *numbers in rows:
             if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest)):
                 first, blocks, copies = (int(str(number)) for number in numbers)
                 one = ClaimRange(ClaimId(claim), first, blocks, rule.wanted(copies))
                 grade = grade_other(one, part.held, statuses, home=part.home, me=self._config.node)
-                worst, known = found.get(claim, (grade, 0))
-                found[claim] = max(worst, grade), known + blocks
+                elsewhere = {node: bits for node, bits in part.held.items() if node != part.home}
+                remote = count_copies([one], elsewhere, members)[one.claim].durable - 1
+                worst, known = found.get(claim, (Replication(grade, remote), 0))
+                found[claim] = (
+                    Replication(max(worst.grade, grade), min(worst.remote, remote), one.copies),
+                    known + blocks,
+                )
         return found
+
+    async def strike(self, claims: Sequence[bytes], lacking: Mapping[NodeId, Set[BlockId]]) -> None:
+        """Note that nodes lack blocks of these claims. The next look asks them again."""
+        rows = await self._on_disk(self._ranges.among, _ASKED, claims) if self._ranges else []
+        for digest in sorted({digest for _, digest, *_ in rows if isinstance(digest, bytes)}):
+            if (known := self._parts.get(digest)) and (part := await self._storage.readable_part(digest)):
+                known.held[self._config.node] = await self._find(self._config.node, digest)
+                for node in lacking.keys() & known.held.keys():
+                    known.held[node] &= ~bits_of(
+                        index for index, block in enumerate(part.ids) if block in lacking[node]
+                    )
+                    known.sums.pop(node, None)
 
     # --- asking
 
@@ -181,7 +199,8 @@ class Census(Component):
                     lists[node] = await self._list(node)
             here = await self._watch_parts()
             faulty = {fault.part for fault in self.faults()}
-            changed, heard = await self._ask(self._config.node, here, here if everything else faulty), set[NodeId]()
+            changed = await self._ask(self._config.node, here, here if everything else faulty)
+            heard = set[NodeId]()
             for node, listed in lists.items():
                 async with _patiently(node):
                     changed |= await self._ask(node, listed, listed if everything or node in met else faulty)

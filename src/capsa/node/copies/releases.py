@@ -12,20 +12,23 @@ import logging
 import math
 from collections.abc import Mapping, Set
 from contextlib import suppress
+from typing import Final
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.copies.holder_status import SILENT
 from capsa.core.gossip.sync import Learned
 from capsa.core.ids import ClaimId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
-from capsa.core.messages import RELEASES_MAX, GetReleases, Release, Releases
+from capsa.core.messages import LIST_MAX, RELEASES_MAX, GetReleases, Release, Releases, ReviewClaims
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.runtime import concurrently
 
 _log = logging.getLogger(__name__)
+_REVIEW_SECONDS: Final = 120.0
 
 
 class PendingReleases(Component):
@@ -41,6 +44,9 @@ class PendingReleases(Component):
         )
         self._waiting_since = math.inf
         """Since when, by the event loop, releases have waited for pages to be copied."""
+        self._to_review = set[NodeId]()
+        """The members that are still to be asked to review their claims of this home's owner."""
+        self._reviewing = set[OwnerId]()
 
     def parse(self, signed: bytes) -> ReleaseNote:
         """Return a release that a command hands in. `RefusedError` on another owner's, else as `ReleaseNote.parse`."""
@@ -104,7 +110,7 @@ class PendingReleases(Component):
         """Take note of a release that another node sent, and that is in the store already."""
         self._storage.released.set()
         if note.owner == self._config.owner:  # another device may have released what this home claimed
-            await self._on_disk(self._claims.end, note.claims)
+            await self._on_disk(self._claims.end_from_elsewhere, note)
 
     async def learn(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
         """Ask nodes that lack blocks whether their claims were released; keep the releases, and return the claims."""
@@ -130,6 +136,38 @@ class PendingReleases(Component):
             with suppress(CapsaError):
                 await self._ask(node, self._config.owner, claims, ended)
         return ended
+
+    async def review(self, node: NodeId, owner: OwnerId) -> None:
+        """Ask a node for the releases of all claims of its owner that are live here; one review of an owner at a time.
+
+        A release is sent once to each member of that time. So a node misses it if it joins later, or loses its store,
+        and then gets a claim part for the sake of its other claims.
+        """
+        if owner in self._reviewing:
+            return
+        self._reviewing.add(owner)
+        try:
+            after = b""
+            while claims := await self._storage.segments.open_claims(owner, after, LIST_MAX):
+                await self._ask(node, owner, set(claims), set())
+                after = claims[-1]
+        finally:
+            self._reviewing.discard(owner)
+
+    async def request_reviews(self) -> None:
+        """Have all members `review` this owner's claims: those within reach now, and the others when they return."""
+        self._to_review = set(self._peers.members.others())
+        await self._request_due_reviews()
+
+    async def _request_due_reviews(self) -> None:
+        async def request(node: NodeId) -> None:
+            with suppress(CapsaError):  # it is of an earlier release, or went away: next week is another chance
+                session = await self._peers.links.session(node)
+                await session.call(ReviewClaims(), timeout=_REVIEW_SECONDS)
+
+        if due := self._to_review.intersection(self._peers.links.within_reach()):
+            self._to_review -= due
+            await concurrently(map(request, sorted(due)))
 
     async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
         """Add those of the claims to `ended` that a node has releases for, and keep these."""
@@ -169,6 +207,7 @@ class PendingReleases(Component):
         owed = await self._on_disk(self._claims.owed_releases)
         for node in filter(owed.__contains__, self._peers.links.within_reach()):
             await self._hand_to(node)
+        await self._request_due_reviews()
 
     async def _hand_to(self, node: NodeId) -> None:
         for digest, signed in await self._on_disk(self._claims.queued_releases, node):

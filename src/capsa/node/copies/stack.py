@@ -16,6 +16,7 @@ from capsa.node.copies.audit import Auditor
 from capsa.node.copies.census import Census
 from capsa.node.copies.claim_recovery import ClaimRecovery
 from capsa.node.copies.copy_sender import CopySender
+from capsa.node.copies.damage import KnownDamage
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.copies.inventories import InventorySums
@@ -49,13 +50,15 @@ class ReplicationStack:
         self.replicator.awaits_sleepers = self.inheritance_search.awaits_sleepers
         peers.members.on_change = self.inheritance_search.wake
         self.sums = InventorySums(context)
-        self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance)
+        self.census = Census(context, peers, self.releases)
+        self.damage = KnownDamage(context, peers, self.replicator, self.census)
+        fetcher.on_lacking = self.damage.strike
+        self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance, self.damage)
         self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender, self.pause)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
-        self.census = Census(context, peers, self.releases)
         self._serving = context.config.serving
         self._listeners = peers.listeners
 

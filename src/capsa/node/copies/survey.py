@@ -47,6 +47,10 @@ class Findings:
         self.sampled = set[NodeId]()
         """The nodes that are too old for a deep survey, and proved samples instead."""
 
+    def lacking_among(self, blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
+        """Return `lacking` with the ids of the blocks that were asked for, in place of their indexes."""
+        return {node: {blocks[index] for index in indexes} for node, indexes in self.lacking.items()}
+
 
 class Layout:
     """Where the blocks of a part belong now, as a holder computes it: it has no receipts to go by."""

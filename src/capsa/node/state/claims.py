@@ -54,6 +54,8 @@ CREATE TABLE IF NOT EXISTS withheld(digest BLOB PRIMARY KEY, signed BLOB NOT NUL
 
 NEWEST: Final = "head of the pages"
 """Single value: the digest of the head that this home published last."""
+RELEASED_ELSEWHERE: Final = "released elsewhere"
+"""Single value: the digest of the last release from another node that ended a claim which was counted here."""
 _COMPLETE: Final = "complete head"
 _DUE: Final = -1.0
 """In place of the time since which a claim is stale: some command was told, and may release it at any moment."""
@@ -300,6 +302,18 @@ class ClaimRecords:
         self._close(claims)
         self._delete(claims, "stale", "replaced", "replaced_pages")
         self._copies.end(claims)
+
+    @durably
+    def end_from_elsewhere(self, note: ReleaseNote) -> None:
+        """Do as `end` for a release that another node sent. Its signer may not have known all that needs the claims."""
+        if self._copies.parts_with(note.claims):
+            self.database.set_value(RELEASED_ELSEWHERE, note.digest)
+        self.end(note.claims)
+
+    def in_progress(self, claims: Sequence[bytes]) -> set[bytes]:
+        """Return those of these claims that are open, stale, due or old pages: their release is planned otherwise."""
+        tables = (f"SELECT claim FROM {one} WHERE claim IN carray(?1)" for one in ("puts", "stale", "replaced_pages"))
+        return {claim for (claim,) in self.database.among(" UNION ".join(tables), claims) if isinstance(claim, bytes)}
 
     def withheld(self) -> list[bytes]:
         """Return at most 64 signed releases that are withheld."""

@@ -281,9 +281,16 @@ class CopyRecords:
         return [PartHeld(bytes(a), _bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
 
     def statuses(
-        self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
+        self,
+        claims: Sequence[bytes],
+        statuses: Mapping[NodeId, HolderStatus],
+        damaged: Mapping[bytes, int] | None = None,
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
-        """Return the copies of each claim, None of those not counted here; and the offline nodes that have some."""
+        """Return the copies of each claim, None of those not counted here; and the offline nodes that have some.
+
+        `damaged` has the blocks whose local copy does not count, as bits by the digest of their part.
+        """
+        damaged_in: dict[object, int] = {self._number(digest): bits for digest, bits in (damaged or {}).items()}
         ranges: defaultdict[object, list[ClaimRange]] = defaultdict(list)
         for part, *line in self.database.among(_ASKED, claims):
             ranges[part].append(_range(line))
@@ -295,12 +302,17 @@ class CopyRecords:
         found: dict[ClaimId, CopyStatus] = {}
         for part, asked in ranges.items():
             there = held[part]
-            for claim, status in count_copies(asked, there, statuses).items():
+            for claim, status in count_copies(asked, there, statuses, damaged_in.get(part, 0)).items():
                 found[claim] = worst((status, found.get(claim, status)))
             reach = sum(((1 << one.blocks) - 1) << one.first for one in asked)
             away = (node for node in there if statuses.get(node) in SILENT)
             offline.update(node for node in away if there[node] & reach)
         return [found.get(ClaimId(claim)) for claim in claims], offline
+
+    def parts_with(self, claims: Sequence[bytes]) -> list[bytes]:
+        """Return the digests of the parts in which any of these claims are counted."""
+        sql = "SELECT digest FROM parts WHERE number IN (SELECT part FROM claims WHERE claim IN carray(?1))"
+        return [digest for (digest,) in self.database.among(sql, claims) if isinstance(digest, bytes)]
 
     def block_counts(self, claims: Sequence[bytes]) -> list[int]:
         """Return how many blocks of each claim are counted here."""

@@ -18,6 +18,7 @@ def test_all_copies_of_a_file_a_folder_or_a_prefix_are_there(network: Network, t
     for key in ("a/film", "a/song", "ab"):
         run_well(network.ann, "put", "-", "--as", f"{folder}/{key}", stdin=noise(2_000_000, key))
     whole = {"missing": 0, "corrupt": 0, "repaired": 0, "lost": 0}
+    whole |= {"damaged_snapshots": [], "renewed": 0, "released": 0, "unexplained": 0}
     for key, files in (("a/film", 1), ("a", 2), ("a/", 2), ("a/s", 1), ("", 3)):
         for words in (["verify"], ["verify", "--deep"], ["repair"]):
             outcome = run_well(network.ann, *words, f"{folder}/{key}")

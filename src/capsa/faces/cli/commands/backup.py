@@ -227,6 +227,7 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
         remedy = f"If that was meant, run: capsa meant {quote(done.key)}"
         notes.append(f"{changed} went or changed, so the snapshot{pinned} is pinned. {remedy}")
+    notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += [done.left_undone] if done.left_undone else []
     return notes + (node_notes(connection) if done.schedule else [])
 

@@ -6,7 +6,8 @@ import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.copies.compaction import INVALID_CAP, Compaction, compact, preview_compaction
+from capsa.api.copies.compaction import Compaction, compact, preview_compaction
+from capsa.api.copies.reconciliation import INVALID_CAP
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.options import add_keys

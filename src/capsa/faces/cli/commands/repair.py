@@ -14,6 +14,8 @@ from capsa.faces.cli.output import Screen
 EXPLANATION: Final = (
     "Checks all copies as 'capsa verify' does, has your node make the missing ones, and waits for them. Your node also "
     "repairs by itself; this is for when you do not want to wait. Interrupted, it leaves the rest to the node.\n\n"
+    "Without KEY, it also renews missing claims, repairs snapshots whose lost content is stored again, and releases "
+    "data that nothing needs. Data whose origin it cannot explain is released only after a week.\n\n"
     "Exit codes are those of 'capsa verify', after the repair."
 )
 EXAMPLES: Final = (
@@ -24,6 +26,10 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("key", nargs="?", default="", metavar="KEY", help="a file or folder (default: everything)")
+    parser.add_argument(
+        "--release-unneeded", action="store_true", help="release unexplained data now, also of revoked computers"
+    )
+    parser.add_argument("--yes", action="store_true", help="do not ask first")
     add_keys(parser)
 
 
@@ -39,4 +45,15 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 "them and makes them itself. Try again later, or fetch offloaded files back with 'capsa offload --undo'"
             )
         screen.note(f"{count_of(left, 'block still lacks', 'blocks still lack')} copies: {why}.")
+    if report.renewed:
+        screen.note(f"Renewed {count_of(report.renewed, 'claim')} on data that files or snapshots need.")
+    if report.released:
+        screen.note(f"Released {count_of(report.released, 'claim')} on unneeded data, which goes to the bin.")
+    if report.unexplained:
+        when = (
+            "once the needed data has its copies"
+            if options.release_unneeded
+            else "after a week, or by --release-unneeded"
+        )
+        screen.note(f"Found {count_of(report.unexplained, 'claim')} on data that nothing needs; it is released {when}.")
     return finish(report, screen)

@@ -175,7 +175,7 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     notes = [f"{plan.key}: {count_of(plan.files, 'file')}, {show_size(plan.size)}, as of {source}."]
     if plan.newer:
         lacks = "lacks it, or has files that cannot be read now" if plan.newer.lacking else "does not have it"
-        why = "is partial" if plan.newer.partial else lacks
+        why = "cannot be read" if plan.newer.unreadable else "is partial" if plan.newer.partial else lacks
         notes.append(f"The newer snapshot{name_snapshot(plan.newer)} {why}.")
     for one in plan.pinned[-_NAMED_MAX:]:
         pinned = f"The snapshot{name_snapshot(one)} is pinned: many files went or changed after it."

@@ -23,7 +23,8 @@ from capsa.faces.cli.versions import ID_SHOWN
 EXPLANATION: Final = (
     "Other commands find one by its id, its time or its name: --at WHEN. In an incomplete one, some files had too few "
     "copies when it was made. The backup that made a partial one could not read everything. One that is called "
-    "'before a large change' is pinned: no rule forgets it until you run 'capsa meant'."
+    "'before a large change' is pinned: no rule forgets it until you run 'capsa meant'. A damaged one cannot be "
+    "restored whole: 'capsa verify' names its lost files."
 )
 EXAMPLES: Final = (
     ("capsa snapshots", "list all snapshots, the oldest first"),
@@ -79,6 +80,7 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
         "device": snapshot.device,
         "complete": snapshot.complete,
         "partial": snapshot.partial,
+        "damaged": snapshot.damaged,
         "pinned": snapshot.pinned,
         "folder": snapshot.folder or None,
         "unread": list(snapshot.unread),
@@ -93,9 +95,9 @@ def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
         f"{count_of(snapshot.files, 'file'):>13}",
         f"{show_size(snapshot.size):>8}",
         one_line(names.get(snapshot.device) or snapshot.device[:ID_SHOWN]),
-        one_line(snapshot.prefix or "everything"),
+        "(its list of files cannot be read)" if snapshot.unreadable else one_line(snapshot.prefix or "everything"),
         *([repr(snapshot.name)] if snapshot.name else []),
         *(["partial"] if snapshot.partial else []),
-        *(["incomplete"] if snapshot.lacking else []),
+        *(["damaged"] if snapshot.damaged else ["incomplete"] if snapshot.lacking else []),
     )
     return "  ".join(columns)

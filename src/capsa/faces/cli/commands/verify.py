@@ -8,18 +8,25 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport, VerifiedVersion, verify_copies
+from capsa.api.home.connection import HomeConnection
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
+from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys.prompts import confirm
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import show_absent_holders, show_copies, show_unreadable
 
 EXPLANATION: Final = (
-    "Asks the members now for proof that they have each block of all versions. Copies on nodes that are offline "
-    "count. With --deep, this computer and the others read every byte, which can take hours; nothing is sent.\n\n"
+    "Asks the members now for proof that they have each block of all versions and snapshots. Copies on nodes "
+    "that are offline count. "
+    "With --deep, this computer and the others read every byte, which can take hours; nothing is sent.\n\n"
     "Exit code 0: all copies exist. 4: some are missing; your node makes them, and 'capsa repair' at once. 5: no node "
     "has some of the blocks."
 )
@@ -59,20 +66,44 @@ async def check(options: Namespace, screen: Screen, *, deep: bool = False, repai
             screen.note(f"Making missing copies of {count_of(missing, 'block')}. The node goes on if you press Ctrl-C.")
 
         async with at_home(options, keys=True, members=True) as context:
-            return await verify_copies(
-                context, options.key, deep=deep, repair=repair, on_version=show, on_repair=announce, progress=progress
+            if not repair:
+                return await verify_copies(context, options.key, deep=deep, on_version=show, progress=progress)
+            if options.release_unneeded and not options.yes:
+                await _confirm_release(context)
+            return await repair_copies(
+                context,
+                options.key,
+                release_unneeded=options.release_unneeded,
+                on_version=show,
+                on_repair=announce,
+                progress=progress,
             )
+
+
+async def _confirm_release(context: HomeConnection) -> None:
+    await confirm(
+        "Data that no known file or snapshot needs goes to the bin, also that of revoked computers. "
+        "If a lost computer turns up later, files that only it knew of may be gone. Release it?",
+        context.workers,
+        unasked=UsageError("Releasing unneeded data needs a confirmation.", "Add --yes."),
+        declined=RefusedError("Nothing was released."),
+    )
 
 
 def finish(report: CopyReport, screen: Screen) -> Exit:
     """Print the sums; return the exit code that they mean."""
-    screen.document({name: count for name, count in asdict(report.verification).items() if name != "lacking"})
+    sums = {name: count for name, count in asdict(report.verification).items() if name != "lacking"}
+    screen.document(sums | {"damaged_snapshots": [one.id[:ID_SHOWN] for one in report.damaged_snapshots]})
+    for one in report.damaged_snapshots:
+        folder = "" if one.unreadable else f" of {one_line(one.prefix or 'everything')}"
+        screen.say(f"Snapshot {one.id[:ID_SHOWN]}{folder} ({show_moment(one.created.timestamp())}) is damaged.")
     what = f"{count_of(report.files, 'file')}, {count_of(report.blocks, 'block')}: "
     found = [
         (report.missing, "with too few copies"),
         (report.corrupt, "damaged copies"),
         (report.repaired, "repaired"),
         (report.lost, "lost"),
+        (len(report.damaged_snapshots), "damaged snapshot" + "s" * (len(report.damaged_snapshots) > 1)),
     ]
     screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or "all copies exist"))
     if report.away:
@@ -82,17 +113,26 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")
     if report.lost:
         screen.note("No node has the lost blocks. If you have these files elsewhere, store them again.")
+    if report.damaged_snapshots:
+        screen.note(
+            "A backup repairs snapshots with the files that are still on the disk. If one stays damaged, its other "
+            "files can still be restored; 'capsa forget ID' removes it."
+        )
+    if report.lost or report.damaged_snapshots:
         return Exit.INTEGRITY
     return Exit.FEWER_COPIES if report.left else Exit.DONE
 
 
 def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
-    copies = found.copies
+    copies, snapshot = found.copies, found.snapshot[:ID_SHOWN]
     counts = {"blocks": found.blocks, "missing": found.missing, "corrupt": found.damaged, "lost": found.lost}
     durable = {"durable": copies.durable, "wanted": copies.wanted, "offline": copies.offline}
-    screen.document({"key": found.key or None, "copies": durable, **counts})
+    screen.document(
+        {"key": found.key or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
+    )
     shown = show_copies(copies.durable, copies.wanted, copies.offline, ())
     shown += "" if found.lost else show_unreadable(copies.durable)
     damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""
-    screen.say(f"{one_line(found.key) or 'the list of your files'}: {shown}{damaged}{lost}")
+    where = f" in snapshot {snapshot}" if snapshot else ""
+    screen.say(f"{one_line(found.key) or 'the list of your files'}{where}: {shown}{damaged}{lost}")

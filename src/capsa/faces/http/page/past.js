@@ -19,7 +19,7 @@ export const part = "files";
 
 const FIRST = 100;
 
-const shows = ({ prefix }, folder) => !prefix || folder.startsWith(`${prefix}/`);
+const shows = ({ prefix, unreadable }, folder) => !unreadable && (!prefix || folder.startsWith(`${prefix}/`));
 
 export async function show(place, main) {
   const at = place.slice(0, Math.max(0, place.indexOf("/")));

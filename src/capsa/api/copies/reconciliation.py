@@ -1,0 +1,105 @@
+"""Reconcile claims with needed data: by `repair`, once a week, and when a backup has reason to suspect a loss."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import nullcontext, suppress
+from typing import Final, Unpack
+
+from capsa.api.copies.verification import CopyReport, Observers, verify_copies
+from capsa.api.home.connection import HomeConnection
+from capsa.api.publications.folders import renew_publications
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
+from capsa.client.copies.counts import wait_for_inheritance
+from capsa.client.copies.replication import ask_summary
+from capsa.client.needs.count import count_files
+from capsa.client.needs.renewal import Renewal, if_possible
+from capsa.client.needs.unneeded import ClaimSweeper, Swept
+from capsa.client.packs.conflicts import resolve_conflicts
+from capsa.core.control.claims import RepeatReleases
+from capsa.core.control.commands import Done
+from capsa.core.files.names import as_key
+from capsa.errors import IncompleteError, UnknownKindError, UsageError
+
+INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
+_log = logging.getLogger(__name__)
+
+
+async def repair_copies(
+    connection: HomeConnection, key: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
+) -> CopyReport:
+    """Have the missing copies of a file, of a folder or of everything made; for everything, reconcile the claims, too.
+
+    With `release_unneeded`, unexplained claims do not wait for a week. Raises as `verify_copies` and `release_claims`.
+    """
+    if as_key(key):
+        if release_unneeded:
+            raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
+        return await verify_copies(connection, key, repair=True, **observers)
+    await wait_for_inheritance(connection.link)
+    renewed = await renew_claims(connection)
+    report = await verify_copies(connection, repair=True, **observers)
+    if report.damaged_snapshots and (healed := await renew_claims(connection)):  # the damage was not known before
+        renewed += healed
+        report.update(await verify_copies(connection, repair=True))
+    swept = await release_claims(connection, at_once=release_unneeded)
+    report.renewed, report.released, report.unexplained = renewed, swept.released, swept.unexplained
+    await count_needed(connection)
+    return report
+
+
+async def reconcile_if_due(connection: HomeConnection) -> None:
+    """Renew missing claims and release unneeded ones, if that was last done a week ago."""
+    root, now = connection.home.root, connection.clock.now()
+    if not is_reconciliation_due(root, now):
+        return
+    is_new_home = last_reconciled(root) is None and len(await find_snapshots(connection)) <= 1
+    note_reconciled(root, now)  # first: an attempt that fails must not be repeated every hour
+    if not is_new_home:
+        await renew_claims(connection)
+        await release_claims(connection)
+        await count_needed(connection)
+
+
+async def renew_claims(connection: HomeConnection) -> int:
+    """Claim needed data again where its claim is missing, and repair snapshots; return the number of such claims."""
+    renewed = 0
+    async with snapshot_service(connection) as snapshots:
+        with if_possible():
+            renewed = await Renewal(connection.files(), snapshots).run()
+    with if_possible():
+        for path in await follow_compactions(connection):
+            _log.warning(INVALID_CAP, path)
+    return renewed
+
+
+async def follow_compactions(connection: HomeConnection) -> list[str]:
+    """Complete the removals, shares and publications that crossed a compaction; return as `resolve_conflicts`."""
+    invalid = await resolve_conflicts(connection.files())
+    with suppress(IncompleteError):  # listings cannot be written while the catalog has gaps
+        await renew_publications(connection)
+    return invalid
+
+
+async def release_claims(connection: HomeConnection, *, at_once: bool = False) -> Swept:
+    """Release the claims that nothing needs, as `ClaimSweeper.run` does. Only `at_once` is a hindrance an error."""
+    files, home, swept = connection.files(), connection.home, Swept()
+    devices = home.node, *(await connection.roster()).revoked_devices(home.owner)
+    async with snapshot_service(connection) as snapshots:
+        with nullcontext() if at_once else if_possible():
+            await snapshots.tidy()
+            await files.catalog.release_stale()
+            await connection.link.ask(RepeatReleases(), Done)
+            swept = await ClaimSweeper(files.recorder, HomeNotes(home.root), devices).run(at_once=at_once)
+    return swept
+
+
+async def count_needed(connection: HomeConnection) -> None:
+    """Grade all needed data: the node remembers the result, and the next backup stores lost files again."""
+    with suppress(UnknownKindError):
+        summary = await ask_summary(connection.link)
+        await count_files(
+            connection.link, await connection.contents(), summary, connection.entropy, connection.clock.now()
+        )

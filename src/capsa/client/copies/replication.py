@@ -1,0 +1,70 @@
+"""Ask the node how well claims are replicated, and check that a new claim can take the place of an old one."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.control.commands import Copies, CopiesReply
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.copies.grades import Grade, GradeClaims, Grades, GradeSummary, Replication, SummarizeGrades, grade_own
+from capsa.core.copies.redundancy import CopyStatus
+from capsa.core.ids import ClaimId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import UnknownKindError
+
+
+async def ask_summary(link: HomeLink) -> GradeSummary:
+    """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
+    return await link.ask(SummarizeGrades(), GradeSummary)
+
+
+async def glance_at_summary(link: HomeLink) -> GradeSummary:
+    """Return the summary without waiting for members. Of a node that is too old for it, assume that copies lack."""
+    with suppress(UnknownKindError):
+        return await link.ask(SummarizeGrades(at_once=True), GradeSummary)
+    return GradeSummary(Grade.SHORT)
+
+
+async def ask_replication(
+    link: HomeLink, claims: Iterable[ClaimId], blocks: Mapping[ClaimId, int] | None = None
+) -> dict[ClaimId, Replication]:
+    """Return how claims are replicated. One of which the node knows fewer than its `blocks` counts as missing."""
+    found: dict[ClaimId, Replication] = {}
+    for some in batched(dict.fromkeys(claims), LIST_MAX):
+        reply, least = Grades(()), tuple(blocks.get(claim, 1) if blocks else 1 for claim in some)
+        with suppress(UnknownKindError):
+            reply = await link.ask(GradeClaims(tuple(some), least), Grades)
+        found.update(zip(some, reply.details or await _estimate(link, some, reply.grades), strict=True))
+    return found
+
+
+async def _estimate(link: HomeLink, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:
+    """Return what a running node of an earlier release can tell. Its counts leave out holders that are long absent."""
+    reply, found = await link.ask(Copies(tuple(claims)), CopiesReply), []
+    for place, (durable, wanted) in enumerate(zip(reply.durable, reply.wanted, strict=True)):
+        at_home = place not in reply.offloaded
+        own = grade_own(CopyStatus(durable, wanted), at_home=at_home) if durable else Grade.UNKNOWN
+        grade = grades[place] if grades else own
+        goal = wanted - at_home if wanted else int(grade > Grade.ASLEEP)
+        is_claimed = wanted > 0 or grade < Grade.UNKNOWN
+        found.append(Replication(grade, max(0, durable - at_home), goal, claimed=is_claimed, exact=False))
+    return found
+
+
+async def find_irreplaceable(link: HomeLink, changes: Collection[Sequence[ClaimId]]) -> set[ClaimId]:
+    """Return the old claims that must stay. Each change is an old claim, then those that are to keep its data.
+
+    This is the check before every automatic release. An old claim may go only if, in each of its changes, one of the
+    others is live and has on other computers the lesser of its goal and the old claim's copies.
+    """
+    found = await ask_replication(link, (claim for change in changes for claim in change))
+    return {old for old, *others in changes if not any(found[new].can_replace(found[old]) for new in others)}
+
+
+async def do_all_answer(link: HomeLink) -> bool:
+    """Whether all other nodes answer, so that a block which none of them has is lost."""
+    status = await link.ask(Status(), StatusReply)
+    return not status.suspect and not status.gone

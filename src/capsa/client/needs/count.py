@@ -1,0 +1,134 @@
+"""Grade needed data by what the node knows of its claims: for the health status, and for each snapshot."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Sequence
+from typing import Final
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.forecast import prove_remains
+from capsa.client.copies.replication import ask_replication, do_all_answer
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.client.needs.walk import Need, NeededData
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.commands import Done
+from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, Replication
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.core.snapshots.rules import COMPLETE, DAMAGED
+from capsa.runtime import Entropy
+
+_DAMAGED_NAMED_MAX: Final = 100
+
+
+class Grading:
+    """Grades needs, and adds up what that means for the snapshots that use them."""
+
+    def __init__(self, needed: NeededData) -> None:
+        self._needed = needed
+        self._damaged = 0
+        self._short: defaultdict[int, int] = defaultdict(int)
+        """By a number of copies on other computers: the snapshots with a claim that has so many, and wants more."""
+        self.is_exact = True
+        """Whether no member that could not be asked may have copies that seem to be missing."""
+
+    async def grade(self, needs: AsyncIterator[Need]) -> AsyncIterator[list[tuple[Need, Replication]]]:
+        """Yield the needs in batches, each with the replication of its claim."""
+        link, home = self._needed.link, self._needed.contents.owner.device
+        async for batch in abatched(needs, LIST_MAX):
+            # A computer that was lost may not have sent all parts of a claim.
+            blocks = {one.claim: one.version.blocks for one in batch if one.device != home and one.view and one.version}
+            found = await ask_replication(link, (one.claim for one in batch), blocks)
+            graded = [(one, found[one.claim]) for one in batch]
+            await self._add([(need, replication) for need, replication in graded if need.snapshots])
+            yield graded
+
+    async def _add(self, graded: Sequence[tuple[Need, Replication]]) -> None:
+        link, unclaimed = self._needed.link, list[tuple[VersionEntry, int]]()
+        for need, replication in (pair for pair in graded if not pair[1].is_complete):
+            self._short[replication.remote] |= need.snapshots
+            self.is_exact &= replication.exact
+            if replication.claimed and replication.grade is Grade.LOST:
+                self._damaged |= need.snapshots
+            elif not replication.claimed and need.version is not None:
+                unclaimed.append((need.version, need.snapshots))
+        if unclaimed and await do_all_answer(link):  # other claims may still keep their blocks
+            home = self._needed.contents.owner.device
+            proofs = await prove_remains(link, [version for version, _ in unclaimed], home=home)
+            for (_, snapshots), proof in zip(unclaimed, proofs, strict=True):
+                self._damaged |= 0 if proof.readable else snapshots
+
+    @property
+    def damaged(self) -> list[StoredSnapshot]:
+        """Return the snapshots that cannot be restored whole, whichever members are online."""
+        return self._needed.select(self._damaged | self._needed.pages.lost)
+
+    def copies(self) -> dict[str, int]:
+        """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`."""
+        found = dict.fromkeys((one.id for one in self._needed.snapshots), COMPLETE)
+        for copies, snapshots in sorted(self._short.items(), reverse=True):
+            found |= dict.fromkeys((one.id for one in self._needed.select(snapshots)), copies)
+        return found | dict.fromkeys((one.id for one in self.damaged), DAMAGED)
+
+
+async def grade_snapshots(link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot]) -> Grading:
+    """Grade all that some snapshots need."""
+    needed = await NeededData.open(link, contents, snapshots)
+    grading = Grading(needed)
+    async for _ in grading.grade(needed.of_snapshots()):
+        pass
+    return grading
+
+
+async def count_files(
+    link: HomeLink, contents: CurrentContents, summary: GradeSummary, entropy: Entropy, now: float
+) -> None:
+    """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read.
+
+    Files that are lost are stored again by the next put of their folder, though they have not changed.
+    """
+    loop = asyncio.get_running_loop()
+    began, files, rest, is_whole = loop.time(), [0] * len(Grade), Grade.SAFE, False
+    needed, knows_snapshots = await NeededData.open(link, contents, ()), False
+    with unless_unreadable():
+        needed, knows_snapshots = await NeededData.open(link, contents), True
+    grading = Grading(needed)
+
+    async def readable() -> AsyncIterator[Need]:
+        nonlocal is_whole
+        with unless_unreadable():  # a page of the catalog; what was found before it still counts
+            async for need in needed.everything():
+                yield need
+            is_whole = knows_snapshots
+
+    async for graded in grading.grade(readable()):
+        unclaimed = [need.version for need, _ in graded if need.claim == UNCLAIMED and need.version]
+        views = await contents.look_up_all(version.key for version in unclaimed)
+        listed = {version.cap for view in views.values() for version in view.readable}
+        for need, replication in graded:
+            if need.claim == UNCLAIMED and need.version and need.version.cap in listed:
+                continue  # the catalog's claim keeps it until the snapshot's is renewed
+            if need.is_current:
+                files[replication.grade] += 1
+            else:  # whether a snapshot has lost something is decided below
+                rest = max(rest, min(replication.grade, Grade.UNKNOWN) if need.snapshots else replication.grade)
+        if keys := [need.view.key for need, replication in graded if need.view and _is_lost(replication)]:
+            from capsa.client.puts.journal import Journal  # here, since `status` rarely needs it
+
+            await Journal(link, contents.owner.keys, entropy).forget_fingerprints(keys)
+    if not is_whole or needed.unreadable or contents.gaps or contents.awaited:
+        rest = max(rest, Grade.UNKNOWN)
+    damaged = tuple(one.id for one in grading.damaged[:_DAMAGED_NAMED_MAX])
+    only_snapshots = not any(files) and bool(needed.snapshots)
+    count = FileCount(tuple(files), Grade.LOST if damaged else rest, summary.marks, int(now), only_snapshots, damaged)
+    await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)
+
+
+def _is_lost(replication: Replication) -> bool:
+    """Whether no computer has a version, or nothing keeps it from being deleted."""
+    return replication.grade is Grade.LOST or replication.released

@@ -1,0 +1,111 @@
+"""Check, before claims are released automatically, that all needed data stays as well replicated as it is.
+
+The rule is `capsa.client.copies.replication.find_irreplaceable`. This module finds the needed claims that it applies
+to, by reading what the catalog and the snapshots name: nothing is inferred from the numbers or dates of snapshots.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.batches import abatched
+from capsa.client.copies.replication import ask_replication, ask_summary, find_irreplaceable
+from capsa.client.link import HomeLink
+from capsa.client.needs.walk import Need, NeededData
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.claims import is_page_claim
+from capsa.core.control.claims import ClaimBlocks, TellBlocks
+from capsa.core.files.caps import Cap
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.differences import content_of
+from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.errors import UnknownKindError
+
+_CATALOG: Final = "catalog"
+
+
+def file_of(version: VersionEntry) -> tuple[object, int]:
+    """Return what stays the same when a file is moved, compacted or stored again."""
+    return content_of(version), version.mtime_ns
+
+
+class ReleaseCheck(Struct, frozen=True):
+    """Which claims may be released. Those in neither set are named by a snapshot that stays."""
+
+    free: set[ClaimId]
+    waiting: set[ClaimId]
+    """The claims whose data is needed under another claim, which lacks copies that these have."""
+
+
+async def check_release(needed: NeededData, going: Sequence[VersionEntry]) -> ReleaseCheck:
+    """Check the claims of versions that are `going` out of the catalog, or with forgotten snapshots."""
+    claims: defaultdict[object, set[ClaimId]] = defaultdict(set)
+    for version in going:
+        claims[version.key, file_of(version)].add(version.claim)
+    leaving = {version.claim for version in going} - {UNCLAIMED}
+    keepers: defaultdict[tuple[ClaimId, Cap], set[ClaimId]] = defaultdict(set)
+    devices = set[NodeId]()
+    async for version, need in needed.versions([KeyRange.only(key) for key in sorted({one.key for one in going})]):
+        if need.snapshots or need.claim not in leaving:
+            for old in claims.get((version.key, file_of(version)), ()):
+                keepers[old, version.cap].add(need.claim)
+                devices.add(need.device)
+    leaving.difference_update(*keepers.values())
+    if leaving and devices - {needed.contents.owner.device}:
+        with suppress(UnknownKindError):
+            await ask_summary(needed.link)  # the node asks the members for the other computers' claims
+    checked = [(old, *sorted(new)) for (old, _), new in keepers.items() if old in leaving]
+    waiting = await find_irreplaceable(needed.link, checked)
+    return ReleaseCheck(leaving - waiting, waiting)
+
+
+async def find_relied_on(
+    needed: NeededData, claims: Collection[ClaimId], versions: Mapping[ClaimId, VersionEntry]
+) -> set[ClaimId]:
+    """Return those of some claims, which nothing names, that keep copies which needed data lacks.
+
+    Of some claims, the `versions` are known. Others are compared by their blocks. Each is compared with the catalog's
+    pages, too: until these have their copies, members may fall back on an earlier catalog that names it.
+    """
+    link, weakest = needed.link, dict[object, tuple[int, ClaimId]]()
+    async for some in abatched(needed.everything(), LIST_MAX):
+        found = await ask_replication(link, (need.claim for need in some))
+        for need in (one for one in some if not found[one.claim].is_complete):
+            rank = found[need.claim].remote if found[need.claim].claimed else -1, need.claim
+            for subject in _subjects_of(need):
+                weakest[subject] = min(rank, weakest.get(subject, rank))
+    subjects: list[tuple[ClaimId, object]] = [(claim, _CATALOG) for claim in claims]
+    subjects += [(claim, file_of(version)) for claim, version in versions.items()]
+    if weakest:
+        subjects += [one async for one in _claimed_blocks(link, sorted(claims)) if one[1] in weakest]
+    return await find_irreplaceable(link, sorted({(old, weakest[one][1]) for old, one in subjects if one in weakest}))
+
+
+def _subjects_of(need: Need) -> Sequence[object]:
+    """Return what another claim may have in common with a need: its file, its first block, or the catalog."""
+    if isinstance(need.entry, VersionEntry):
+        return file_of(need.entry), need.entry.root
+    return [_CATALOG if is_page_claim(need.claim) else need.entry.id]
+
+
+async def _claimed_blocks(link: HomeLink, claims: Sequence[ClaimId]) -> AsyncIterator[tuple[ClaimId, bytes]]:
+    for some in batched(claims, LIST_MAX):
+        part = first = 0
+        while True:
+            reply = await link.ask(TellBlocks(tuple(some), part, first), ClaimBlocks)
+            blocks = iter(reply.ids)
+            for place, count in zip(reply.claims, reply.blocks, strict=True):
+                for block in islice(blocks, count):
+                    yield some[place], block
+            part, first = reply.part, reply.first
+            if not part:
+                break

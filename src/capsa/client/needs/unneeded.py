@@ -1,0 +1,172 @@
+"""Find and release the claims of this computer that keep no needed data.
+
+A claim is *replaced* if the catalog has a removed entry with it: it can never be named again, and goes at once. Any
+other is *unexplained*. It may be left from a command that died, but a disk image that was put back also believes its
+catalog complete, so such a claim waits until `capsa.core.copies.reconciliation` says that it is due.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Set
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.catalog.current import Branch, CurrentContents
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.catalog.recovery import hear_elsewhere
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.client.needs.releases import find_relied_on
+from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.listings import PUBLICATIONS, THUMBNAILS, Notes, lasting_batch
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.heads import newest
+from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.claims import BATCH_SIZE, ClaimList, ListClaims
+from capsa.core.control.commands import Done
+from capsa.core.control.copies import Disregard, ListStranded, Stranded
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.copies.reconciliation import Suspects, next_pass
+from capsa.core.encoding import decode, encode
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.record import SnapshotState
+from capsa.errors import FormatError, UnreachableError
+
+_NOTE: Final = "unexplained claims"
+_NOTE_SIZE_MAX: Final = 1 << 30
+_NOT_NOW: Final = "Unneeded data cannot be released now"
+
+
+class Swept(Struct, frozen=True):
+    """How many claims were `released`, and how many `unexplained` ones stay for now."""
+
+    released: int = 0
+    unexplained: int = 0
+
+
+class _Unneeded(Struct):
+    """The claims that nothing in one state of the catalog names."""
+
+    replaced: dict[ClaimId, VersionEntry]
+    unexplained: set[ClaimId]
+
+
+class ClaimSweeper:
+    """One pass. The caller lets only one command of a home change snapshots at a time."""
+
+    def __init__(self, recorder: Recorder, notes: Notes, devices: Iterable[NodeId]) -> None:
+        """`devices` are the computers whose claims are meant: this one, and maybe revoked ones."""
+        self._recorder = recorder
+        self._link = recorder.link
+        self._notes = notes
+        self._spared = {lasting_batch(recorder, THUMBNAILS, device) for device in devices}
+        """How the ids of claims begin that are released by those who make them."""
+        self._spared.add(lasting_batch(recorder, PUBLICATIONS, recorder.owner.device))
+
+    async def run(self, *, at_once: bool = False) -> Swept:
+        """Release what is due; `at_once`, all unexplained claims, also those of revoked computers.
+
+        Raises `UnreachableError` unless the members confirm that this computer has the whole catalog.
+        """
+        heard = await self._link.ask(HearAll(), HeardAll)
+        contents, chain, claims, in_progress = await self._recorder.transact(partial(self._list, inherited=at_once))
+        if not claims:
+            return Swept()
+        states = SnapshotState.WHOLE, SnapshotState.ENDING, SnapshotState.BEGUN
+        snapshots = await read_snapshots(self._link, contents, *states, with_unreadable=True)
+        needed = await NeededData.open(self._link, contents, snapshots)
+        found = await self._find_unneeded(needed, claims, in_progress)
+        if not found.replaced and not found.unexplained:
+            self._notes.write(_NOTE, b"")
+            return Swept()
+        silent = await self._confirm(contents, chain)
+        if at_once and (silent or heard.behind or needed.pages.out_of_reach):
+            raise _not_now("a computer that does not answer may know of files that need it")
+        due = (
+            found.unexplained if at_once else set() if needed.unreadable else self._take_due(found.unexplained, silent)
+        )
+        going = {*found.replaced, *due}
+        going -= await find_relied_on(needed, going, found.replaced)
+        await self._recorder.release(sorted(going))
+        return Swept(len(going), len(found.unexplained - going))
+
+    async def _list(
+        self, transaction: CatalogTransaction, *, inherited: bool
+    ) -> tuple[CurrentContents, NodeId, set[ClaimId], set[ClaimId]]:
+        """Return the catalog, its chain, the live claims and those in progress, all as of one moment."""
+        claims, in_progress, after = set[ClaimId](), set[ClaimId](), b""
+        while True:
+            reply = await self._link.ask(ListClaims(after, inherited), ClaimList)
+            if reply.withholding:
+                raise _not_now("no other computer has the newest catalog yet")
+            claims.update(map(ClaimId, reply.claims))
+            in_progress.update(ClaimId(reply.claims[place]) for place in reply.in_progress)
+            if not (after := reply.after):
+                return transaction.before, transaction.chain, claims, in_progress
+
+    async def _find_unneeded(self, needed: NeededData, claims: set[ClaimId], in_progress: Set[ClaimId]) -> _Unneeded:
+        async for need in needed.everything():
+            claims.discard(need.claim)
+        # What the catalog names stays claimed even if nothing needs it: its removal releases it.
+        claims -= {page.claim async for _, page in needed.contents.pages()}
+        removed: dict[ClaimId, VersionEntry] = {}
+        async for view in needed.contents.scan_all():
+            claims.difference_update(one.claim for one in (*view.metadata, *view.snapshots, *view.implicitly_removed))
+            removed |= {one.claim: one for one in (*view.removed, *view.removed_metadata) if one.claim in claims}
+        replaced = {claim: version for claim, version in removed.items() if claim in claims}
+        spared = self._spared | {
+            one.record.batch for one in needed.snapshots if one.record.state is SnapshotState.BEGUN
+        }
+        return _Unneeded(
+            replaced, {one for one in claims - in_progress - replaced.keys() if one[:BATCH_SIZE] not in spared}
+        )
+
+    async def _confirm(self, contents: CurrentContents, chain: NodeId) -> set[bytes]:
+        """Raise unless the members have this computer's newest head and no later one; return the silent members."""
+        contents.check_whole(_NOT_NOW)
+        has_branch = not {Branch.BEYOND, Branch.AWAY}.isdisjoint(contents.branches.values())
+        if contents.awaited or has_branch or (await self._link.ask(Status(), StatusReply)).joining:
+            raise _not_now("parts of the catalog are out of reach, or not merged yet")
+        heard, heads = await hear_elsewhere(self._link, contents.owner.network)
+        theirs = newest(heads).get((contents.owner.keys.owner, chain))
+        if (heard.answered or heard.silent) and (not heard.answered or theirs != contents.newest.get(chain)):
+            raise _not_now("the other computers do not confirm that this one has its newest catalog")
+        return {node.node for node in heard.silent}
+
+    def _take_due(self, unexplained: Set[ClaimId], silent: Set[bytes]) -> set[ClaimId]:
+        earlier = Suspects()
+        with suppress(FormatError):  # without the note, the wait begins again
+            earlier = decode(Suspects, self._notes.read(_NOTE), size_max=_NOTE_SIZE_MAX)
+        due, suspects = next_pass(earlier, unexplained, silent, int(self._recorder.clock.now()))
+        self._notes.write(_NOTE, encode(suspects))
+        return due
+
+
+def _not_now(reason: str) -> UnreachableError:
+    return UnreachableError(f"{_NOT_NOW}: {reason}.", "Run the command again when all computers are online.")
+
+
+async def disregard_unnamed(link: HomeLink, contents: CurrentContents) -> None:
+    """Have the node stop counting inherited claims that cannot be repaired, and that nothing needs.
+
+    A computer that is lost in the middle of a put can leave such claims. They are not released: a catalog that is found
+    later may name them.
+    """
+    with unless_unreadable():  # an older node inherits nothing
+        stranded, reply = set[bytes](), Stranded()
+        while (reply := await link.ask(ListStranded(reply.part), Stranded)).part:
+            stranded.update(reply.claims)
+        if not stranded:
+            return
+        needed = await NeededData.open(link, contents)
+        async for need in needed.everything():
+            stranded.discard(need.claim)
+        if not (contents.gaps or contents.awaited or needed.pages.out_of_reach):
+            for some in batched(sorted(stranded), LIST_MAX):
+                await link.ask(Disregard(tuple(some)), Done)

@@ -1,0 +1,170 @@
+"""The one definition of needed data, for every command that counts, checks, repairs or releases it.
+
+Needed are, from all of the owner's computers:
+
+- every version in the catalog, current or earlier. Retained, shared and published files are such versions;
+- every version that a snapshot shows. A shared folder is a snapshot;
+- the metadata that opens them: the pages of the catalog, of snapshots and of publications, and the snapshots' files.
+
+Thumbnails are not needed, since they can be made again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import suppress
+from typing import Self
+
+from msgspec import Struct
+
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.link import HomeLink
+from capsa.client.publications.lookup import read_publications
+from capsa.client.snapshots.lookup import FOLDER, StoredSnapshot, UnreadableSnapshot, fetch_small, read_snapshots
+from capsa.client.snapshots.pages import ListingPages
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import PageRef
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.copies.holder_status import indexes_of
+from capsa.core.files.names import SEPARATOR
+from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.publications import Folder, combine
+from capsa.errors import UnknownKindError
+
+
+class Need(Struct, frozen=True, gc=False):
+    """A version or a page that is needed, under the claim that is to keep it."""
+
+    entry: VersionEntry | PageRef
+    device: NodeId
+    """The computer that made the claim."""
+    view: KeyView | None = None
+    """The history of its key, if it is a version in the catalog."""
+    snapshots: int = 0
+    """The snapshots that need it, as bits by their places in `NeededData.snapshots`."""
+
+    @property
+    def claim(self) -> ClaimId:
+        return self.entry.claim
+
+    @property
+    def block(self) -> BlockId:
+        """Return the page's block, or the first block of the version."""
+        return self.entry.root if isinstance(self.entry, VersionEntry) else self.entry.id
+
+    @property
+    def version(self) -> VersionEntry | None:
+        """Return the owner's file, link or folder that it is; None for metadata."""
+        return self.entry if isinstance(self.entry, VersionEntry) and not self.entry.is_snapshot else None
+
+    @property
+    def is_current(self) -> bool:
+        """Whether it is the current version of a file in the catalog."""
+        return self.view is not None and self.entry is self.view.current
+
+
+class NeededData:
+    """All that one state of the catalog needs. Begin with `open`.
+
+    A snapshot that cannot be read never ends a walk: it is noted in `unreadable`, and the walk goes on.
+    """
+
+    def __init__(
+        self, link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot], pages: ListingPages
+    ) -> None:
+        self.link = link
+        self.contents = contents
+        self.snapshots = snapshots
+        self.pages = pages
+        for place, snapshot in enumerate(snapshots):
+            if isinstance(snapshot, UnreadableSnapshot):
+                pages.unreadable |= 1 << place
+                pages.lost |= snapshot.lost << place
+
+    @classmethod
+    async def open(
+        cls, link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot] | None = None
+    ) -> Self:
+        """Find the pages of these `snapshots`, by default of all."""
+        if snapshots is None:
+            snapshots = await read_snapshots(link, contents, with_unreadable=True)
+        return cls(link, contents, snapshots, await ListingPages.read(link, [one.record.listing for one in snapshots]))
+
+    @property
+    def unreadable(self) -> list[StoredSnapshot]:
+        """Return the snapshots of which a part could not be read so far."""
+        return self.select(self.pages.unreadable)
+
+    def select(self, bits: int) -> list[StoredSnapshot]:
+        """Return the snapshots that `Need.snapshots` stands for, the oldest first."""
+        return [self.snapshots[place] for place in indexes_of(bits)]
+
+    async def everything(self) -> AsyncIterator[Need]:
+        """Yield all that is needed, the catalog's versions first. A claim of snapshots may come repeatedly."""
+        is_empty = not self.snapshots
+        async for need in self.in_catalog():
+            is_empty = False
+            yield need
+        if is_empty:  # a catalog of nothing but removals opens no file
+            return
+        async for need in self.of_snapshots():
+            yield need
+        async for device, page in self.contents.pages():
+            yield Need(page, device)
+        async for need in self._of_publications():
+            yield need
+
+    async def versions(self, within: Sequence[KeyRange] | None = None) -> AsyncIterator[tuple[VersionEntry, Need]]:
+        """Yield the needed versions `within` some ascending ranges of keys, by default all: the catalog's first."""
+        for needs in (self.in_catalog(within), self.in_snapshots(within)):
+            async for need in needs:
+                if (version := need.version) is not None:
+                    yield version, need
+
+    async def distinct_versions(self) -> AsyncIterator[tuple[VersionEntry, Need]]:
+        """Yield the versions of the catalog, and once each of those that only snapshots show."""
+        seen = set[int]()
+        async for version, need in self.versions():
+            if (mark := hash((version.key, version.cap))) not in seen or need.view is not None:
+                if self.snapshots:
+                    seen.add(mark)
+                yield version, need
+
+    async def in_catalog(self, within: Sequence[KeyRange] | None = None) -> AsyncIterator[Need]:
+        """Yield the versions in the catalog, and the files with the computers' schedules unless these are lost."""
+        for keys in [KeyRange()] if within is None else within:
+            cursor = UnionCursor(self.contents.roots.values(), keys)
+            while views := await self.contents.drive(cursor.next_keys(LIST_MAX)):
+                for view in views:
+                    for version in view.readable:
+                        yield Need(version, version.dot.device, view)
+                    if view.snapshots and not view.key.startswith(FOLDER + SEPARATOR):
+                        found = await fetch_small(self.link, self.contents, view.snapshots, set())
+                        for entry in (one for one in view.snapshots if one.root in found):
+                            yield Need(entry, entry.dot.device)
+
+    async def in_snapshots(self, within: Iterable[KeyRange] | None = None) -> AsyncIterator[Need]:
+        """Yield the versions that snapshots show, each once for every distinct leaf that has it."""
+        async for version, users in self.pages.versions(within):
+            yield self._used_by(version, users)
+
+    async def of_snapshots(self) -> AsyncIterator[Need]:
+        """Yield all that the snapshots need: their versions, their pages and their files."""
+        async for need in self.in_snapshots():
+            yield need
+        for page, users in self.pages.users.items():
+            yield self._used_by(page, users)
+        for place, snapshot in enumerate(self.snapshots):
+            yield Need(snapshot.entry, snapshot.entry.dot.device, snapshots=1 << place)
+
+    def _used_by(self, entry: VersionEntry | PageRef, users: int) -> Need:
+        return Need(entry, self.snapshots[users.bit_length() - 1].device, snapshots=users)
+
+    async def _of_publications(self) -> AsyncIterator[Need]:
+        folders: Sequence[Folder] = ()
+        with suppress(UnknownKindError):  # a node of capsa 0.1.0 publishes nothing
+            folders = combine(await read_publications(self.link, self.contents.owner.network, own=True)).folders
+        for page in (await ListingPages.read(self.link, [folder.listing for folder in folders])).users:
+            yield Need(page, self.contents.owner.device)

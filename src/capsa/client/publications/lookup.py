@@ -1,0 +1,19 @@
+"""Ask the node what the members publish."""
+
+from __future__ import annotations
+
+from capsa.client.link import HomeLink
+from capsa.core.ids import NetworkId
+from capsa.core.publications import ListPublications, PublicationList, SignedPublication
+
+
+async def read_publications(link: HomeLink, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
+    """Return what members publish, as far as the home's node knows; with `own`, only this owner's, without waiting."""
+    values: list[SignedPublication] = []
+    after = b""
+    while True:
+        reply = await link.ask(ListPublications(own, after), PublicationList)
+        values += [SignedPublication.parse(value, network) for value in reply.values]
+        if not reply.last:
+            return values
+        after = reply.last

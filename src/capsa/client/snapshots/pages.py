@@ -1,0 +1,118 @@
+"""Read many listings together. They share most of their pages, and each shared page is read once.
+
+A set of listings is an integer with one bit for each, by its place among the roots. A page that cannot be read hides
+only what is below it, and marks the listings that use it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import Final, Self, TypeVar
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import Child, Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
+from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.snapshots.listing import versions_on
+from capsa.errors import (
+    FormatError,
+    IntegrityError,
+    LostConnectionError,
+    NotFoundError,
+    UnknownKindError,
+    UnreachableError,
+)
+
+_FETCHED_TOGETHER: Final = 64
+
+T = TypeVar("T")
+
+
+class ListingPages:
+    """The pages of some listings. Begin with `read`."""
+
+    def __init__(self, link: HomeLink) -> None:
+        self._link = link
+        self._leaves: dict[PageRef, Place] = {}
+        self.users: defaultdict[PageRef, int] = defaultdict(int)
+        """Each page, with the listings that use it."""
+        self.lost = 0
+        """The listings with a page that no node has, as far as they were read."""
+        self.unreadable = 0
+        """The same, and those with a page that is out of reach."""
+
+    @property
+    def out_of_reach(self) -> int:
+        """Return the listings that may be readable once more nodes answer."""
+        return self.unreadable & ~self.lost
+
+    @classmethod
+    async def read(cls, link: HomeLink, roots: Sequence[PageRef | None]) -> Self:
+        """Find all pages by reading the inner ones, from the highest down, so that each knows all its users first."""
+        pages = cls(link)
+        for place, root in enumerate(roots):
+            if root is not None:
+                pages.users[root] |= 1 << place
+        levels: defaultdict[int, dict[PageRef, Place]] = defaultdict(dict, {0: pages._leaves})
+        async for ref, top in pages._read_each({ref: fetch_root(ref) for ref in pages.users}):
+            levels[top.height][ref] = Place(Child(*top.first, ref, top.entries), top.height, None)
+        for height in range(max(levels), 0, -1):
+            async for ref, page in pages._read_each({ref: fetch(place) for ref, place in levels[height].items()}):
+                assert isinstance(page, Inner)
+                for below in places_in(page, levels[height][ref].below):
+                    pages.users[below.child.page] |= pages.users[ref]
+                    levels[height - 1].setdefault(below.child.page, below)
+        return pages
+
+    async def versions(
+        self, within: Iterable[KeyRange] | None = None, *, skipping: Container[PageRef] = ()
+    ) -> AsyncIterator[tuple[VersionEntry, int]]:
+        """Yield the versions `within` some ranges, by default all, each with the listings that use its leaf.
+
+        A version comes once for each distinct leaf that has it, but for the leaves that the caller is `skipping`.
+        """
+        wanted = None if within is None else KeyRanges(within)
+        leaves = {
+            ref: versions_on(leaf)
+            for ref, leaf in self._leaves.items()
+            if ref not in skipping and (wanted is None or wanted.within(_span_of(leaf)))
+        }
+        async for ref, versions in self._read_each(leaves):
+            users = self.users[ref]
+            for version in versions:
+                if wanted is None or wanted.within(KeyRange.only(version.key)):
+                    yield version, users
+
+    async def _read_each(self, steps: Mapping[PageRef, Steps[T]]) -> AsyncIterator[tuple[PageRef, T]]:
+        """Yield the result of the steps that read each page; mark the users of the pages that cannot be read."""
+        for some in batched(steps, _FETCHED_TOGETHER):
+            ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)
+            with suppress(UnknownKindError):  # they stay at home, so that they can be read offline
+                gathered = await self._link.ask(Gather(ids), Gathered)
+            blocks = await self._link.fetch_several(ids)
+            contents = Contents(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})
+            for ref in some:
+                if ref.id in gathered.missing:
+                    self._mark(ref, lost=gathered.lost)
+                    continue
+                try:
+                    result = await contents.drive(steps[ref])
+                except LostConnectionError:
+                    raise
+                except (IntegrityError, NotFoundError, UnreachableError) as error:
+                    self._mark(ref, lost=not isinstance(error, FormatError | UnreachableError))
+                else:
+                    yield ref, result
+
+    def _mark(self, page: PageRef, *, lost: bool) -> None:
+        self.unreadable |= self.users[page]
+        self.lost |= self.users[page] if lost else 0
+
+
+def _span_of(leaf: Place) -> KeyRange:
+    return KeyRange(leaf.child.key, None if leaf.below is None else leaf.below[0] + "\0")

@@ -1,0 +1,98 @@
+"""Let known damage lower the copy counts of every claim that uses the damaged block.
+
+Receipts are recorded by claim part, but many parts claim the same block: those of a file, of its snapshots, and of the
+other files in its pack. A holder's loss is therefore struck from all of their receipts. The local copy has no receipt;
+its damage is read from the store whenever copies are counted, so that a repaired block counts again at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Container, Mapping, Sequence, Set
+from contextlib import suppress
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.holder_status import HolderStatus, bits_of, indexes_of
+from capsa.core.copies.redundancy import CopyStatus
+from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import DiskError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.census import Census
+from capsa.node.copies.replicator import Replicator
+from capsa.node.peers.stack import PeerStack
+from capsa.node.state.copies import HeldBlocks, OpenQuestion
+
+
+class KnownDamage(Component):
+    """Records the blocks that holders have lost, and counts copies without these and without damaged local ones."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, replicator: Replicator, census: Census) -> None:
+        super().__init__(context)
+        self._segments = context.storage.segments
+        self._copies = self._state.copies
+        self._liveness = peers.liveness
+        self._replicator = replicator
+        self._census = census
+
+    async def strike(self, lacking: Mapping[NodeId, Set[BlockId]], asking: OpenQuestion) -> None:
+        """Remove blocks from all receipts of the nodes that answered, while `asking`, that they lack them."""
+        claims = await self._claims_on(sorted(set[BlockId]().union(*lacking.values())))
+        await self._census.strike(claims, lacking)
+        async for part in self._parts_of(claims):
+            held = await self._on_disk(self._copies.held, part.digest)
+            lost = {node: held.get(node, 0) & _bits_in(part, blocks) for node, blocks in lacking.items()}
+            if answers := {node: HeldBlocks(bits, 0, asking) for node, bits in lost.items() if bits}:
+                await self._on_disk(self._copies.note, part.digest, answers, self._liveness.holders(), 0.0)
+                self._replicator.check([part.digest])
+
+    async def count(
+        self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
+    ) -> tuple[list[CopyStatus | None], set[NodeId]]:
+        """Return what `CopyRecords.statuses` does, without the local copies that are known to be damaged."""
+        damaged: dict[bytes, int] = {}
+        if blocks := set(await self._damaged_here()):
+            damaged = {part.digest: _bits_in(part, blocks) async for part in self._parts_of(claims)}
+        return await self._on_disk(self._copies.statuses, claims, statuses, damaged)
+
+    async def summarize(self) -> list[CopyStatus]:
+        """Return the copies of all claims that lack some, and that use a damaged block of this store."""
+        claims = await self._claims_on(await self._damaged_here())
+        found = (await self.count(claims, self._liveness.holders()))[0] if claims else []
+        return [status for status in found if status is not None and status.under_replicated]
+
+    async def find_held_otherwise(self, claims: Sequence[bytes], members: Container[NodeId]) -> set[ClaimId]:
+        """Return those claims of which each block is here, or in a receipt that a member gave for any claim.
+
+        A new claim on stored blocks has no receipts of its own while their holders are offline or full.
+        """
+        asked = set(claims)
+        items = [item async for part in self._parts_of(claims) for item in part.items if item.claim in asked]
+        nowhere = {block for item in items for block in item.ids}
+        with suppress(DiskError):
+            for some in batched(sorted(nowhere), LIST_MAX):
+                nowhere.difference_update(await self._segments.present(some))
+            async for part in self._parts_of(await self._claims_on(sorted(nowhere))):
+                for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
+                    nowhere.difference_update(part.ids[index] for index in indexes_of(bits) if node in members)
+        return {item.claim for item in items} - {item.claim for item in items if not nowhere.isdisjoint(item.ids)}
+
+    async def _damaged_here(self) -> list[BlockId]:
+        with suppress(DiskError):  # a store that has failed as a whole is counted as no copy at all
+            return await self._segments.known_damaged()
+        return []
+
+    async def _claims_on(self, blocks: Sequence[BlockId]) -> list[ClaimId]:
+        claims = set[ClaimId]()
+        for some in batched(blocks, LIST_MAX):
+            claims.update(claim for _, claim in await self._segments.covering(some, self._config.owner))
+        return sorted(claims)
+
+    async def _parts_of(self, claims: Sequence[bytes]) -> AsyncIterator[ClaimPart]:
+        for digest in await self._on_disk(self._copies.parts_with, claims) if claims else ():
+            if (part := await self._storage.readable_part(digest)) is not None:
+                yield part
+
+
+def _bits_in(part: ClaimPart, blocks: Set[BlockId]) -> int:
+    return bits_of(index for index, block in enumerate(part.ids) if block in blocks)

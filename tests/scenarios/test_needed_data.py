@@ -1,0 +1,473 @@
+"""Nothing that is needed is released, known damage is reported and repaired, and unneeded data goes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from capsa.api.backup.restore import restore_folder
+from capsa.api.backup.run import BackupOrder, back_up
+from capsa.api.copies.compaction import compact
+from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies
+from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.what_if import predict
+from capsa.api.files.run_snapshot import RunSnapshot
+from capsa.api.health import verdict
+from capsa.api.health.verdict import ask_health
+from capsa.api.home.node_status import ask_status
+from capsa.api.search.usage import measure
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
+from capsa.api.snapshots.listing import find_snapshots, list_snapshots
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.needs.walk import NeededData
+from capsa.client.publications.publisher import Publisher
+from capsa.client.puts.sources import Fingerprint
+from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.core.catalog.pages import NewPage
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.ids import block_id
+from capsa.core.schedule import FolderRule
+from capsa.core.snapshots.rules import KeepRules
+from capsa.errors import NotFoundError, UnreachableError
+from capsa.testing.world.inspection import copy_disk
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_previews import Friends
+
+pytestmark = pytest.mark.gate
+DAY = 86400
+LAST = KeepRules(last=1)
+full = partial(pytest.param, marks=pytest.mark.full)
+
+
+class Backups(Friends):
+    """Ann backs up the folder `docs`."""
+
+    def write(self, **sizes):
+        self.docs.mkdir(exist_ok=True)
+        for name, size in sizes.items():
+            (self.docs / name).write_text(self.world.chance.randbytes(size // 2).hex())
+
+    async def back_up(self, *, by_hand=True, **rule):
+        order = BackupOrder(
+            FolderRule(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule), by_hand, meant=True
+        )
+        done = await self.at("ann", back_up, order)
+        if done.snapshot:
+            self.shown[done.snapshot.id] = _read(self.docs)
+        return done
+
+    async def snapshots(self, name="ann"):
+        return {one.id: one for one in await self.at(name, list_snapshots)}
+
+    async def damaged(self, name="ann"):
+        return [one.id for one in (await self.snapshots(name)).values() if one.damaged]
+
+    async def check_restores(self):
+        """Every listed snapshot gives back the folder as it was, with times and permissions."""
+        listed = await self.snapshots()
+        assert listed
+        for snapshot in listed:
+            shutil.rmtree(target := self.folder / "back", ignore_errors=True)
+            await self.at("ann", restore_folder, "docs", target, {"at": snapshot})
+            assert _read(target / "docs") == self.shown[snapshot]
+
+    async def version(self, name):
+        async def look_up(home):
+            return (await (await home.contents()).look_up(f"docs/{name}")).current
+
+        return await self.at("ann", look_up)
+
+    async def rot(self, block, *names):
+        """Flip a bit in the copies of a block, by default in all."""
+        data = bytes(await self.at("ann", lambda home: home.link.fetch(block)))
+        for name in names or self.circle.members:
+            disk = self.circle.host(name).disk
+            for file, content in disk.contents().items():
+                if "segments" in file and (start := content.find(data)) >= 0:
+                    disk.rot(file, start + len(data) // 2)
+            disk.drop_caches()
+
+    async def health(self, name="ann"):
+        await self.at(name, ask_health)  # the node begins to ask the members
+        await asyncio.sleep(20)
+        return await self.at(name, ask_health)
+
+    async def held_by_ben(self):
+        """The bytes that Ben keeps once all bins are emptied."""
+        await asyncio.sleep(20)
+        for name in ("ann", "ben"):
+            await self.at(name, lambda home: home.link.ask(EmptyBin(), BinEmptied))
+        return (await self.at("ben", lambda home: ask_status(home.link))).size_bytes
+
+    async def switch_on(self, name):
+        self.circle.start(name)
+        await self.circle.met()
+        await asyncio.sleep(60)
+
+    def pass_days(self, days):
+        for name in self.circle.members:
+            self.circle.host(name).clock.offset += days * DAY
+
+    async def at(self, name, work, *arguments, **options):
+        def on_time(home, *arguments, **options):
+            return work(replace(home, clock=self.circle.host(name).clock), *arguments, **options)
+
+        return await super().at(name, on_time, *arguments, **options)
+
+    async def leave_claim(self, size=50_000):
+        """Claim a block that nothing names, as a command does that dies."""
+        data = self.world.chance.randbytes(size)
+
+        async def store(home):
+            recorder = home.files().recorder
+            await recorder.store_pages([NewPage(block_id(data), data, recorder.new_claim())])
+
+        await self.at("ann", store)
+
+
+def _read(folder):
+    return {one.name: (one.read_bytes(), one.stat().st_mtime_ns, one.stat().st_mode) for one in folder.iterdir()}
+
+
+@pytest.fixture
+def among(tmp_path, monkeypatch):
+    # The files are old by the simulated clock, whatever the real one says: new ones are always read again.
+    monkeypatch.setattr(Fingerprint, "is_racy", lambda *_: False)
+    monkeypatch.setattr("capsa.api.backup.rest.RACY_NS", -(10**19))
+
+    def run(names="ann ben", *, copies=1, **of_ben):
+        def decorate(story):
+            async def main(world):
+                net = Backups(world, tmp_path / "homes", names, copies, "")
+                net.docs, net.shown = tmp_path / "docs", {}
+                net.circle.change("ben", **of_ben)
+                await net.circle.gather()
+                await story(net)
+
+            simulate(main, 0)
+
+        return decorate
+
+    return run
+
+
+# --- one definition of needed data
+
+
+@pytest.mark.parametrize("checker", ["ann", full("laptop")])
+def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among, monkeypatch, checker):
+    monkeypatch.setattr(verdict, "_QUICK_ENTRIES_MAX", 1)
+
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        net.write(film=100_000)
+        showing, film = (await net.back_up()).snapshot.id, await net.version("film")
+        (net.docs / "film").unlink()
+        await net.back_up()
+        if checker != "ann":
+            await net.add(checker, of="ann", capacity=0)
+        assert "safe at" in (await net.health(checker)).sentence
+        await net.rot(film.root)
+        for key in ("", "docs/film"):
+            found = (await net.at(checker, verify_copies, key, deep=True)).verification
+            assert (found.lacking, found.damaged_snapshots, found.lost) == (("docs/film",), (showing,), 1)
+        assert not (await net.at(checker, verify_copies, "docs/note")).damaged_snapshots
+        assert await net.damaged(checker) == [showing]
+        await asyncio.sleep(20)
+        status = (await net.at(checker, verdict.assess)).verdict
+        assert status.safety == "lost" and f"Snapshot {showing[:8]} is damaged" in status.sentence
+        await net.at("ann", forget_snapshots, SnapshotChoice(ids=[showing]))
+        assert (await net.health(checker)).safety == "safe"
+
+
+@pytest.mark.parametrize("part", ["listing", "file"])
+def test_an_unreadable_snapshot_is_named_blocks_nothing_and_can_be_forgotten(among, part):
+    @among()
+    async def story(net):
+        net.write(note=3000, film=300_000)
+        await net.back_up()
+        [stored] = await net.at("ann", find_snapshots)
+        await net.rot(stored.record.listing.id if part == "listing" else stored.entry.root)
+        [damaged] = (await net.at("ann", verify_copies)).verification.damaged_snapshots
+        assert damaged[:8] == stored.id[:8] and await net.damaged() == [damaged]
+        restored = await net.at("ann", restore_folder, "docs", net.folder / "back", {})
+        assert (restored.newer.id, restored.files) == (damaged, 2)
+        (net.docs / "film").unlink()
+        assert (await net.back_up()).exit_code == 0
+        await net.at("ann", measure)
+        await net.at("ann", compact)
+        await net.at("ann", predict, ["ben"])
+        await net.at("ann", take_out, [KeyRange.only("docs/film")])
+        await net.at("ann", repair_copies)
+        assert (await net.health()).safety == "lost"
+
+        await net.at("ann", forget_snapshots, SnapshotChoice(names=[damaged[:8]]))
+        await net.back_up(forget=LAST)
+        await net.at("ann", compact)
+        assert (await net.at("ann", repair_copies, release_unneeded=True)).released
+        assert (await net.health()).safety == "safe" and await net.held_by_ben() < 100_000
+        await net.check_restores()
+
+
+# --- one check before every automatic release
+
+
+@pytest.mark.parametrize(("trouble", "copies"), [("full", 1), full("full", 3), ("long gone", 1)])
+def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies):
+    @among("ann ben", copies=copies, capacity=300_000)
+    async def story(net):
+        net.write(thesis=20_000)
+        copied = (await net.back_up(forget=LAST)).snapshot.id
+        if trouble == "long gone":
+            await net.add("laptop", of="ann", capacity=0)  # a node is missed only while others answer
+            await net.switch_off("ben")
+            await asyncio.sleep(600)
+        for _ in range(2):
+            net.write(thesis=800_000)
+            assert (last := await net.back_up(forget=LAST)).exit_code == 4
+        assert list(await net.snapshots()) == [copied, last.snapshot.id]
+        if trouble == "full":
+            advice = (await net.health()).advice
+            assert "the last one that has copies always stays" in advice and "The space returns after" in advice
+
+        await net.check_restores()
+
+
+def test_the_last_run_is_kept_though_its_clock_was_behind(among):
+    @among()
+    async def story(net):
+        net.write(thesis=5000)
+        await net.back_up()
+        net.pass_days(-3)
+        net.write(thesis=6000)
+        last = (await net.back_up()).snapshot.id
+        net.pass_days(3)
+        await net.at("ann", forget_snapshots, SnapshotChoice(), LAST)
+        assert last in await net.snapshots()
+
+
+def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
+    @among()
+    async def story(net):
+        net.write(note=3000, photo=50_000)
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), may_snapshot=False))
+        await net.switch_off("ben")
+        (net.docs / "photo").unlink()
+        assert "1 deleted file stays" in (await net.back_up()).left_undone and await net.version("photo")
+        await net.switch_on("ben")
+        assert not (await net.back_up()).left_undone and not await net.version("photo")
+
+
+@pytest.mark.parametrize("forgotten", ["after the merge", "before the image returned"])
+def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
+    @among()
+    async def story(net):
+        ann = net.circle.host("ann")
+        net.write(note=5000)
+        await net.back_up()
+        net.write(photo=100_000)
+        await net.back_up()
+        await net.switch_off("ann")
+        image = copy_disk(net.world, ann.disk)
+        await net.switch_on("ann")
+        await net.back_up()
+        if forgotten == "before the image returned":
+            await net.at("ann", forget_snapshots, SnapshotChoice(ids=list(await net.snapshots())))
+            await asyncio.sleep(20)
+        await net.switch_off("ann")
+        await net.switch_off("ben")
+        ann.disk = image
+        net.circle.start("ann")
+        net.write(letter=5000)
+        await net.back_up()
+        await net.switch_on("ben")
+        await net.at("ann", forget_snapshots, SnapshotChoice(), LAST)
+        assert (await net.back_up()).exit_code == 0
+        (net.docs / "photo").unlink()
+        assert (await net.back_up()).exit_code == 0
+        await net.held_by_ben()
+        await net.check_restores()
+        assert (await net.health()).safety == "safe"
+
+
+# --- known damage
+
+
+@pytest.mark.parametrize(
+    ("local_copy", "change", "by_hand"),
+    [("yes", "none", True), ("no", "renamed", True), full("no", "none", False), full("yes", "touched", True)],
+)
+def test_the_next_backup_stores_a_lost_pack_again_and_repairs_earlier_snapshots(among, local_copy, change, by_hand):
+    @among()
+    async def story(net):
+        net.write(mailbox=200_000, note=3000)
+        first = (await net.back_up(local_copy=local_copy)).snapshot.id
+        before = await net.held_by_ben()
+        await net.rot((await net.version("mailbox")).root)
+        assert not await net.can_read("ann", "docs/mailbox")
+        assert await net.damaged() == [first]
+        if change == "renamed":
+            (net.docs / "mailbox").rename(net.docs / "archive")
+        if change == "touched":
+            os.utime(net.docs / "mailbox", (10**9, 10**9))
+            (net.docs / "mailbox").chmod(0o600)
+        await net.back_up(local_copy=local_copy, by_hand=by_hand)
+        assert first in await net.snapshots() and not await net.damaged()
+        assert await net.held_by_ben() < before + 50_000
+        await net.check_restores()
+        assert (await net.health()).safety == "safe"
+        assert not (await net.at("ben", lambda home: ask_status(home.link))).damaged
+
+
+def test_a_damaged_local_copy_is_not_counted_until_it_is_repaired(among):
+    @among()
+    async def story(net):
+        net.write(mailbox=20_000, note=3000)
+        await net.back_up()
+        await net.rot((await net.version("mailbox")).root, "ann")
+        await net.switch_off("ben")
+        assert not await net.can_read("ann", "docs/mailbox")
+        done = await net.back_up()
+        assert (done.copies.durable, done.stored, await net.damaged()) == (1, 0, [])
+        await net.switch_on("ben")
+        assert await net.can_read("ann", "docs/mailbox")
+        assert (await net.back_up()).copies.durable == 2
+
+
+def test_a_backup_fails_if_its_snapshot_turns_out_to_be_damaged(among, monkeypatch):
+    @among()
+    async def story(net):
+        net.write(mailbox=20_000)
+        await net.back_up()
+        pack, compare = (await net.version("mailbox")).root, RunSnapshot.compare
+        await net.rot(pack)
+
+        async def notice(snapshot):
+            with suppress(NotFoundError):
+                await snapshot._connection.link.fetch(pack)
+            return await compare(snapshot)
+
+        monkeypatch.setattr(RunSnapshot, "compare", notice)
+        net.write(note=3000)
+        done = await net.back_up()
+        assert (done.exit_code, done.snapshot.damaged) == (1, True)
+        assert (await net.back_up()).exit_code == 0
+        await net.check_restores()
+
+
+# --- reconciliation
+
+
+def test_a_holder_that_is_offline_makes_nothing_count_as_lost(among):
+    @among()
+    async def story(net):
+        net.write(mailbox=100_000)
+        await net.back_up(local_copy="no")
+        stored = await net.version("mailbox")
+        await net.switch_off("ben")
+        await net.at("ann", make_snapshot)  # its claims have no receipts
+        await net.at("ann", lambda home: home.files().journal.forget_fingerprints(["docs/mailbox"]))
+        await net.back_up(local_copy="no")
+        assert await net.version("mailbox") == stored and not await net.damaged()
+        assert (await net.health()).safety == "working"
+
+
+def test_a_deleted_file_that_never_fitted_stops_taking_space(among):
+    @among(capacity=3_000_000)
+    async def story(net):
+        net.write(note=3000, film=8_000_000)
+        assert (await net.back_up(forget=LAST)).exit_code == 4
+        (net.docs / "film").unlink()
+        await net.back_up(forget=LAST)
+        assert not await net.version("film")
+
+
+@pytest.mark.parametrize("claim", ["of the catalog", "of the snapshot", full("of both")])
+def test_a_needed_claim_that_was_released_is_renewed_within_a_week(among, claim):
+    @among()
+    async def story(net):
+        net.write(photo=100_000)
+        await net.back_up()
+
+        async def release(home):
+            needed = await NeededData.open(home.link, await home.contents())
+            found = [need.claim async for _, need in needed.versions([KeyRange.only("docs/photo")])]
+            await home.files().recorder.release(
+                {"of the catalog": found[:1], "of the snapshot": found[1:]}.get(claim, found)
+            )
+
+        await net.at("ann", release)
+        assert (await net.at("ann", verify_copies)).verification.lacking == ("docs/photo",)
+        net.pass_days(7)
+        await net.at("ann", reconcile_if_due)
+        await net.held_by_ben()
+        assert not (await net.at("ann", verify_copies)).missing and (await net.health()).safety == "safe"
+        await net.check_restores()
+
+
+def test_an_unexplained_claim_goes_after_a_week_in_which_each_member_confirmed_the_head(among):
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        async def repair(**options):
+            report = await net.at("ann", repair_copies, **options)
+            return report.released, report.unexplained
+
+        net.write(note=3000)
+        await net.back_up()
+        assert await repair() == (0, 0)
+        await net.leave_claim()
+        await net.switch_off("cat")
+        assert await repair() == await repair() == (0, 1)
+        with pytest.raises(UnreachableError, match="does not answer"):
+            await repair(release_unneeded=True)
+        net.pass_days(8)
+        assert await repair() == (0, 1)
+        await net.switch_on("cat")
+        await net.leave_claim()
+        await net.switch_off("ben")
+        assert await repair() == (1, 1)
+        await net.switch_on("ben")
+        assert await repair() == (0, 1)
+        assert await repair(release_unneeded=True) == (1, 0)
+        await net.check_restores()
+
+
+def test_releasing_unneeded_data_spares_open_puts_publications_and_thumbnails(among):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+
+        async def begin(home):
+            recorder, data = home.files().recorder, b"under way"
+            await Publisher(recorder, HomeNotes(home.home.root)).publish("docs", "album")
+            claims = [recorder.new_claim(), new_claim_in(recorder, lasting_batch(recorder, THUMBNAILS, home.home.node))]
+            await home.files().journal.note_open(claims[:1])
+            await recorder.store_pages([NewPage(block_id(data), data, claim) for claim in claims])
+
+        await net.at("ann", begin)
+        await net.leave_claim()
+        assert (await net.at("ann", repair_copies, release_unneeded=True)).released == 1
+
+
+def test_a_replaced_claim_goes_at_once_though_the_goal_is_never_reached(among):
+    @among(copies=3)
+    async def story(net):
+        net.write(note=3000, film=400_000)
+        await net.back_up()
+        (net.docs / "film").unlink()
+        await net.back_up(forget=LAST)
+        assert (await net.at("ann", compact)).rewritten
+        assert await net.held_by_ben() < 120_000
+        await net.check_restores()
