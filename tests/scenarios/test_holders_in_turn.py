@@ -10,6 +10,7 @@ import pytest
 from capsa.api.backup.restore import restore_folder
 from capsa.api.backup.run import BackupOrder, back_up
 from capsa.api.members.revoke import revoke
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.gets.spool import Spool
 from capsa.core.schedule import DAY, FolderRule
 from capsa.errors import UnreachableError
@@ -130,6 +131,22 @@ def test_a_waiting_restore_continues_by_itself_with_the_newest_snapshot(among, c
 
 
 @pytest.mark.full
+@pytest.mark.parametrize(("first", "second"), [("ben", "cat"), ("cat", "ben")])
+def test_the_snapshot_is_still_known_when_its_holder_has_left(among, first, second):
+    @among()
+    async def story(net):
+        await net.back_up_folder({"film.mov": 10 * MIB})
+        await net.circle.cut_power("ann")
+        await net.add("new", of="ann", capacity=0)
+        snapshot = (await net.restore("new", dry_run=True)).snapshot
+        await net.visit(first)
+        with pytest.raises(UnreachableError):
+            await net.restore("new")
+        await net.visit(second)
+        assert (await net.restore("new")).snapshot == snapshot
+
+
+@pytest.mark.full
 def test_during_a_wait_backups_run_and_edits_are_not_overwritten(among):
     @among()
     async def story(net):
@@ -220,7 +237,10 @@ def test_a_waiting_restore_takes_the_newest_snapshot_although_it_lacks_copies(am
         await net.back_up_folder({"thesis": FILM})
         await net.lose_ann("cat")
         await net.restore("new", dry_run=True)
+        record = (await net.at("new", find_snapshots))[-1].entry.root
+        await net.at("new", lambda home: home.link.fetch(record, keep=True))
         await net.visit("ben")
+        assert (await net.restore("new", dry_run=True)).newer
         restoring = asyncio.create_task(net.restore("new", wait=True))
         await asyncio.sleep(60)
         await net.visit("cat")

@@ -11,16 +11,19 @@ from pathlib import Path
 from typing import Final, TypeAlias, TypeVar
 
 from capsa.api.home.connection import HomeConnection
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.prefetch import Prefetcher
 from capsa.client.gets.restore import selected
 from capsa.client.gets.spool import Spooled
 from capsa.client.puts.walk import shown
 from capsa.core.catalog.gaps import Gap
+from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.status import NamedNode
 from capsa.core.control.visits import Presence, TellPresence
 from capsa.core.files.restore_paths import PART_SUFFIX, Selection
 from capsa.core.ids import block_id, format_id
+from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import LostConnectionError, NotFoundError, RefusedError, UnknownKindError, UnreachableError
@@ -31,6 +34,7 @@ OnWait: TypeAlias = Callable[[Sequence[str]], None]
 OnPrefetch: TypeAlias = Callable[[Path, bool], None]
 """Called before blocks are fetched into a folder, with whether they are all of the owner's blocks."""
 
+_RECORDS_PREFIX: Final = ".capsa-"
 _POLL_SECONDS: Final = 2.0
 _POLLS_MAX: Final = 300
 """After so many polls a restore tries again although no node came: a transfer may have failed, or space be free."""
@@ -160,11 +164,18 @@ class HolderVisits:
         if not presence.online:
             return set()
         self._on_prefetch(self._spool.folders[-1], contents is None)
+        await self._keep_records()
         versions = selected(contents, Selection(key)) if contents else None
         visited = await self.blocks.prefetch(presence.online, versions)
         for node in visited:
             await self._connection.workers.run(Lane.SEAL, self._spool.write, Spooled.VISIT, node)
         return visited
+
+    async def _keep_records(self) -> None:
+        """Have the node keep the records of snapshots and schedules: the next run needs them, too."""
+        views = (await self._connection.contents()).scan_all(_RECORDS_PREFIX)
+        async for roots in abatched((entry.root async for view in views for entry in view.snapshots), LIST_MAX):
+            await self._connection.link.ask(Gather(tuple(roots)), Gathered)
 
     async def _await_visit(self, before: Presence, problem: str) -> None:
         """Return when a node is online that was not `before`."""
