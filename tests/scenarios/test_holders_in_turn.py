@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -13,7 +14,7 @@ from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.gets.spool import Spool
 from capsa.core.schedule import DAY, FolderRule
-from capsa.errors import UnreachableError
+from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_previews import QUICK
@@ -138,12 +139,39 @@ def test_the_snapshot_is_still_known_when_its_holder_has_left(among, first, seco
         await net.back_up_folder({"film.mov": 10 * MIB})
         await net.circle.cut_power("ann")
         await net.add("new", of="ann", capacity=0)
+        await asyncio.sleep(90)
         snapshot = (await net.restore("new", dry_run=True)).snapshot
         await net.visit(first)
         with pytest.raises(UnreachableError):
             await net.restore("new")
         await net.visit(second)
         assert (await net.restore("new")).snapshot == snapshot
+
+
+@pytest.mark.full
+def test_the_files_of_an_incomplete_catalog_are_no_success(among):
+    @among()
+    async def story(net):
+        await net.back_up_folder({"first": FILM})
+        await net.circle.cut_power("ann")
+        await net.add("new", of="ann", capacity=0)
+        await net.restore("new")
+        record = (await net.at("new", find_snapshots))[-1].entry.root
+        await net.switch_off("cat")
+
+        async def restore_without_record(home):
+            fetch = home.link.fetch
+
+            async def fetch_others(block, *size, **how):
+                if block == record:
+                    raise UnreachableError("It is at Cat's.")
+                return await fetch(block, *size, **how)
+
+            home.link.fetch, home.link.fetch_several = fetch_others, AsyncMock(return_value={})
+            return await restore_folder(home, "docs", net.back, {})
+
+        with pytest.raises(IncompleteError, match="waiting for ann and cat"):
+            await net.at("new", restore_without_record)
 
 
 @pytest.mark.full

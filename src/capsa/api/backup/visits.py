@@ -13,6 +13,7 @@ from typing import Final, TypeAlias, TypeVar
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.gets.prefetch import Prefetcher
 from capsa.client.gets.restore import selected
 from capsa.client.gets.spool import Spooled
@@ -26,7 +27,14 @@ from capsa.core.ids import block_id, format_id
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
-from capsa.errors import LostConnectionError, NotFoundError, RefusedError, UnknownKindError, UnreachableError
+from capsa.errors import (
+    IncompleteError,
+    LostConnectionError,
+    NotFoundError,
+    RefusedError,
+    UnknownKindError,
+    UnreachableError,
+)
 from capsa.runtime import Lane
 
 OnWait: TypeAlias = Callable[[Sequence[str]], None]
@@ -120,13 +128,15 @@ class HolderVisits:
                 self._is_uncertain = await self._may_learn_more(mark, choice)
                 if not (self._is_uncertain and self._wait):
                     self._gaps = self._connection.link.gaps.since(mark)
-                    self._is_uncertain &= bool(self._gaps)  # else nothing tells the user to run it again
                     return found
             visited |= await self._prefetch(before)
             await self._await_visit(before, "The list of files cannot be read yet")
 
     async def write(self, contents: Contents, key: str, write_round: Callable[[], Awaitable[None]]) -> None:
         """Call `write_round`, which restores a key of the `contents` by way of `blocks`, until no file is postponed."""
+        is_snapshot = not isinstance(contents, CurrentContents)
+        if is_snapshot and not self._gaps:
+            self._is_uncertain = False  # only an interrupted backup of a revoked computer can be hidden
         visited = set[bytes]()
         while True:
             for gap in self._gaps:  # they hold for the result, even if a visit has closed them since
@@ -146,11 +156,18 @@ class HolderVisits:
                 await self._await_visit(before, problem)
         if self._is_uncertain and await contents.is_folder(key):
             await self._prefetch(before)
+            if not is_snapshot:
+                names = join(self._awaited(before))
+                raise IncompleteError(f"The list of files is incomplete: waiting for {names}.", self._hint())
         else:
             await self._connection.workers.run(Lane.SEAL, self._spool.remove)
 
     def _unvisited(self, presence: Presence) -> list[NamedNode]:
         return [one for one in presence.offline if block_id(one.node) not in self._spool.stored[Spooled.VISIT]]
+
+    def _awaited(self, presence: Presence) -> list[str]:
+        awaited = self._unvisited(presence) or presence.offline
+        return sorted(one.name or format_id(one.node)[:ID_SHOWN] for one in awaited) or ["the other nodes"]
 
     async def _may_learn_more(self, mark: int, choice: Choice = Choice.NEWEST) -> bool:
         """Whether a holder may still bring something newer. The computers that wrote it may be lost for good."""
@@ -181,8 +198,7 @@ class HolderVisits:
         """Return when a node is online that was not `before`."""
         presence = await ask_presence(self._connection)
         if set(before.online).issuperset(presence.online):
-            awaited = self._unvisited(presence) or presence.offline
-            names = sorted(one.name or format_id(one.node)[:ID_SHOWN] for one in awaited) or ["the other nodes"]
+            names = self._awaited(presence)
             if not self._wait:
                 raise UnreachableError(f"{problem}: waiting for {join(names)}.", self._hint())
             self._on_wait(names)
