@@ -149,10 +149,10 @@ def test_the_snapshot_is_still_known_when_its_holder_has_left(among, first, seco
 
 
 @pytest.mark.full
-def test_the_files_of_an_incomplete_catalog_are_no_success(among):
+def test_the_files_of_an_incomplete_catalog_are_no_success_and_their_blocks_are_kept(among):
     @among()
     async def story(net):
-        await net.back_up_folder({"first": FILM})
+        await net.back_up_folder({"film.mov": 10 * MIB})
         await net.circle.cut_power("ann")
         await net.add("new", of="ann", capacity=0)
         await net.restore("new")
@@ -172,6 +172,11 @@ def test_the_files_of_an_incomplete_catalog_are_no_success(among):
 
         with pytest.raises(IncompleteError, match="waiting for ann and cat"):
             await net.at("new", restore_without_record)
+        spooled = set(net.back.glob(".*/blocks/*"))
+        await net.switch_off("ben")
+        with pytest.raises(IncompleteError):
+            await net.at("new", restore_without_record)
+        assert spooled and set(net.back.glob(".*/blocks/*")) == spooled
 
 
 @pytest.mark.full

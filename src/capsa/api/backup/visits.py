@@ -137,6 +137,7 @@ class HolderVisits:
         is_snapshot = not isinstance(contents, CurrentContents)
         if is_snapshot and not self._gaps:
             self._is_uncertain = False  # only an interrupted backup of a revoked computer can be hidden
+        self.blocks.knows_all_files = not self._is_uncertain
         visited = set[bytes]()
         while True:
             for gap in self._gaps:  # they hold for the result, even if a visit has closed them since

@@ -63,6 +63,8 @@ class Prefetcher:
         self._roots_using = Counter[BlockId]()
         self.spool = Spool()
         self._spooled = self.spool.stored[Spooled.BLOCK]
+        self.knows_all_files = True
+        """If not, used blocks are kept: a file that is not listed yet may share a pack with a restored one."""
         self.rounds = 0
         self.postponed: list[VersionEntry] = []
         """The files of the last round that need a holder who is offline."""
@@ -143,7 +145,7 @@ class Prefetcher:
             return
         self._settled.add(version.key)
         self._settled_size += version.size
-        if version.root in self._blocks_of:
+        if self.knows_all_files and version.root in self._blocks_of:
             self._files_left[version.root] -= 1
             if not self._files_left[version.root]:
                 self._roots_using.subtract(blocks := self._blocks_of.pop(version.root))
