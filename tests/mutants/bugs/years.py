@@ -21,7 +21,7 @@ def _a_holder_fails(plan: YearsPlan) -> bool:
 
 
 def _few_friends(plan: YearsPlan) -> bool:
-    return len(plan.friends) == plan.copies and len(plan.desks) == 1
+    return len(plan.friends) == plan.copies and len(plan.desks) == 1 and plan.has(Does.RECOVER)
 
 
 def _a_successor_mirrors(plan: YearsPlan) -> bool:

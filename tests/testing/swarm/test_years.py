@@ -6,13 +6,13 @@ import stat
 from unittest import mock
 
 import pytest
+from capsa.client.needs import renewal
 
-from capsa.client.copies import unclaimed
 from capsa.client.gets.target_tree import TargetTree
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
-from capsa.testing.swarm.years.plans import Act, Does, Seen, YearsPlan, draw_years
+from capsa.testing.swarm.years.plans import Act, Does, Feature, Seen, YearsPlan, draw_concurrent, draw_years
 
 
 def live(*acts, copies=1, friends=("ben",), desks=("home",)):
@@ -24,15 +24,27 @@ def live(*acts, copies=1, friends=("ben",), desks=("home",)):
 
 
 def test_plan_depends_on_seed_alone_and_many_have_all_kinds_of_acts():
-    plans = [draw_years(seed) for seed in range(200)]
-    assert plans == [draw_years(seed) for seed in range(200)]
+    plans = [draw_years(seed) for seed in range(500)]
+    assert plans == [draw_years(seed) for seed in range(500)]
     assert {act.does for plan in plans for act in plan.acts} == set(Does)
+    assert {feature for plan in plans for feature in plan.features} == set(Feature)
 
 
 def test_plan_shrinks_to_acts_that_fail():
     plan = next(plan for seed in range(100) if len((plan := draw_years(seed)).acts) > 10)
     guilty = plan.acts[2], plan.acts[7]
     assert WORKLOADS[YEARS].shrink(plan, lambda some: {*guilty} <= {*some.acts}).acts == guilty
+
+
+@pytest.mark.full
+def test_each_act_of_a_routine_takes_effect_with_all_features():
+    kinds = (Does.BACKUP, Does.S3, Does.COPIES, Does.NIGHT, Does.ROT, Does.BACKUP, Does.REPAIR)
+    acts = tuple(Act(0, does, "home", chance, routine=True) for chance, does in enumerate(kinds))
+    plan = YearsPlan(1, 1, ("home",), ("ben", "cat"), one_folder=False, acts=acts, features=tuple(Feature))
+    account = WORKLOADS[YEARS].live(plan)
+    assert not account.invariant, account.found
+    assert account.troubles.keys() == set(kinds)
+    assert {Seen.IN_BUCKET, Seen.NO_LOCAL_COPY, Seen.RULE_FORGOT, Seen.RESTORED, Seen.EMPTIED} <= {*account.sometimes}
 
 
 @pytest.mark.full
@@ -72,8 +84,8 @@ def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revo
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [1323, 1346, 1498], ids=["of files", "of settings", "of a snapshot"])
 def test_claims_that_were_lost_without_their_blocks_are_signed_again(seed):
-    with mock.patch.object(unclaimed, "make_part", wraps=unclaimed.make_part) as claim:
-        account = WORKLOADS[YEARS].live(draw_years(seed))
+    with mock.patch.object(renewal, "make_part", wraps=renewal.make_part) as claim:
+        account = WORKLOADS[YEARS].live(draw_concurrent(seed))
     assert not account.invariant, account.found
     assert claim.called
 
@@ -87,7 +99,7 @@ def test_a_folder_whose_permissions_are_lost_is_restored_and_can_be_stored_again
         modes.add(stat.S_IMODE(tree.path_of(place).stat().st_mode))
 
     with mock.patch.object(TargetTree, "leave_private", watched):
-        account = WORKLOADS[YEARS].live(draw_years(1629))
+        account = WORKLOADS[YEARS].live(draw_concurrent(1629))
     assert not account.invariant, account.found
     assert modes == {0o700}
 

@@ -6,11 +6,14 @@ import argparse
 import os
 import sys
 from collections.abc import Sequence
+from typing import Final
 
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account, format_summary
 from capsa.testing.swarm.summary import Summary
 from capsa.testing.swarm.workloads import FILES, WORKLOADS
+
+_PROGRAM: Final = "python -m capsa.testing.world"
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -23,6 +26,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         summary.add(account)
         if account.invariant:
             _say(format_account(account))
+            for line in WORKLOADS[options.workload].describe(WORKLOADS[options.workload].draw(account.seed)):
+                _say(line)
+            _say(f"To repeat it: {_PROGRAM} --workload {options.workload} --replay {account.seed} [--shrink]")
             if options.first:
                 return 1
     for line in format_summary(summary):
@@ -44,7 +50,7 @@ def _replay(seed: int, name: str, *, small: bool) -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="python -m capsa.testing.world", description=__doc__)
+    parser = argparse.ArgumentParser(prog=_PROGRAM, description=__doc__)
     what = parser.add_mutually_exclusive_group(required=True)
     what.add_argument("--seeds", type=_range, metavar="A-B", help="run all of these")
     what.add_argument("--replay", type=int, metavar="N", help="run this one, and tell what happens in it")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
 from capsa.errors import CapsaError
 from capsa.stores.scan import FoundRecord, scan
+from capsa.testing.world.bucket import SimBucket
 from capsa.testing.world.changes import Content
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.world import Host
@@ -46,6 +47,9 @@ class Platters:
         self._known: dict[str, tuple[SimDisk, dict[str, _Segment]]] = {}
         self.payloads: dict[bytes, bytes] = {}
         """Of all records that `records` ever found, by their ids."""
+        self.buckets: dict[str, SimBucket] = {}
+        """The buckets of the hosts that keep their segments in one."""
+        self._objects: dict[bytes, set[bytes]] = {}
 
     def records(self, host: Host) -> set[bytes]:
         """Return the ids of all intact blocks and claim parts."""
@@ -60,7 +64,31 @@ class Platters:
                 segments[name] = segment if segment is not None and segment.file == file else _Segment(file)
                 self.payloads |= _read_on(segments[name], files.content(file))
         self._known[host.name] = host.disk, segments
-        return set[bytes]().union(*(segment.ids for segment in segments.values()))
+        return set[bytes]().union(*(segment.ids for segment in segments.values()), *self._in_bucket(host))
+
+    def _in_bucket(self, host: Host) -> Iterator[set[bytes]]:
+        """Yield the ids of the intact records of each object in a host's bucket."""
+        for data in self._objects_of(host).values():
+            if data not in self._objects:
+                content, segment = Content(), _Segment(0)
+                content.mutable().extend(data)
+                self.payloads |= _read_on(segment, content)
+                self._objects[data] = segment.ids
+            yield self._objects[data]
+
+    def _objects_of(self, host: Host) -> dict[str, bytes]:
+        return self.buckets[host.name].objects if host.name in self.buckets else {}
+
+    def rot(self, host: Host, record: bytes) -> None:
+        """Flip a bit in each copy of a record on a host's disk and in its bucket."""
+        payload, objects = self.payloads[record], self._objects_of(host)
+        middle = len(payload) // 2
+        for name in host.disk.names(_SEGMENTS.rstrip("/")):
+            while (offset := host.disk.content(_SEGMENTS + name).find(payload)) >= 0:
+                host.disk.rot(_SEGMENTS + name, offset + middle)
+        rotten = payload[:middle] + bytes([payload[middle] ^ 1]) + payload[middle + 1 :]
+        objects.update({name: data.replace(payload, rotten) for name, data in objects.items()})
+        self.forget(host)
 
     def forget(self, host: Host) -> None:
         """Read everything of a host anew: bytes have changed where they lay."""

@@ -82,6 +82,10 @@ class Promises:
         self._ended: set[ClaimId] = set()
         self.batches = set[bytes]()
         """What the claims of snapshots begin with."""
+        self.folders_count = False
+        """Whether backups keep no local copy: then a snapshot's claims count the file in the folder as the home's."""
+        self.forked = set[NodeId]()
+        """Devices that may have two chains of heads, which all homes are shown."""
         self.ended_at = 0.0
         """When a home last received a release, in the loop's time."""
         self._given = defaultdict[str, set[BlockId]](set)
@@ -156,7 +160,8 @@ class Promises:
                     self.batches |= {
                         item.claim[:BATCH_SIZE] for item in ClaimPart.parse(message.part, self._network).items
                     }
-                self._acknowledged(ClaimPart.parse(message.part, self._network), answer.durable)
+                folder = [home] if self.folders_count and isinstance(message, Adopt) else []
+                self._acknowledged(ClaimPart.parse(message.part, self._network), answer.durable, folder)
             case EndClaims(), Done():
                 self._end([message.release])
             case PublishHead(), HeadPublished():
@@ -191,11 +196,12 @@ class Promises:
     def _see(self, home: str, heads: Collection[bytes]) -> None:
         for signed in heads:
             head = Head.parse(signed, self._network)
-            if head.sequence < self._newest.get((home, head.device), 0) and home not in self._restored:
+            is_excused = home in self._restored or head.device in self.forked
+            if head.sequence < self._newest.get((home, head.device), 0) and not is_excused:
                 violated(Invariant.HEADS_GROW, f"{home} went back to head {head.sequence} of {head.device.hex()[:8]}")
             self._newest[home, head.device] = head.sequence
 
-    def _acknowledged(self, part: ClaimPart, durable: Collection[int]) -> None:
+    def _acknowledged(self, part: ClaimPart, durable: Collection[int], folder: Collection[str]) -> None:
         for item, copies in zip(part.items, durable, strict=True):
             records = (part.digest, *item.ids)
             found = tuple(frozenset(self._platters.holders(record, self._hosts())) for record in records)
@@ -203,7 +209,7 @@ class Promises:
                 part.home, item.claim, part.digest, item.ids, copies, item.copies + 1, item.retain_until, found
             )
             for record, hosts in zip(records, found, strict=True):
-                if len(holders := {*hosts, *self._excused}) < copies:
+                if len(holders := {*hosts, *self._excused, *folder}) < copies:
                     violated(
                         Invariant.COPIES_EXIST,
                         f"{record.hex()[:_SHOWN]} was told to be on {copies} disks and is on {sorted(holders)}",

@@ -55,7 +55,11 @@ def format_summary(summary: Summary) -> Iterator[str]:
         f"{summary.seeds} seeds, {len(summary.failed)} of them with a violation; "
         f"{summary.cpu_seconds / seeds:.2f} CPU-s and {summary.homes / seeds:.1f} nodes each"
     )
-    for title, counts in (("done", summary.deeds), ("befallen", summary.troubles), ("reached", summary.sometimes)):
+    for title, counts in (
+        ("planned", summary.deeds),
+        ("took effect", summary.troubles),
+        ("reached", summary.sometimes),
+    ):
         yield f"{title}: {_counted(counts)}"
     if summary.never:
         yield f"NEVER REACHED, so that this campaign proves less than it should: {', '.join(summary.never)}"

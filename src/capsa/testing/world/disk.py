@@ -107,6 +107,8 @@ class SimDisk:
         self.power_fails_at: int | None = None
         self.power_fails_syncing: str | None = None
         self.faults = Faults()
+        self.has_journals = True
+        """Whether databases write journals. Without them they are faster, but the power may fail only between jobs."""
         self._entropy = entropy
         self._off = False
         self._failing_syncs = 0

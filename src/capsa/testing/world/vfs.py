@@ -38,6 +38,7 @@ class DatabaseDisk(Disk, Protocol):
     """A disk that is told of each commit and checkpoint, on which depends what a power failure leaves."""
 
     faults: Faults
+    has_journals: bool
 
     def has(self, name: str) -> bool: ...
 
@@ -62,7 +63,8 @@ def _translated(fn: Callable[P, R]) -> Callable[P, R]:
 class _VfsFile:
     """An open file, with the methods that `apsw` calls."""
 
-    def __init__(self, file: DiskFile, closed: Callable[[], None]) -> None:
+    def __init__(self, file: DiskFile, closed: Callable[[], None], synced: Callable[[], None]) -> None:
+        self._synced = synced
         self._file = file
         self._closed = closed
 
@@ -81,6 +83,7 @@ class _VfsFile:
     @_translated
     def xSync(self, flags: int) -> None:
         self._file.sync()
+        self._synced()
 
     @_translated
     def xFileSize(self) -> int:
@@ -145,7 +148,8 @@ class SimVfs(apsw.VFS):
         connection = SimConnection(name, vfs=self._name)
         connection.checkpointed = partial(self._checkpointed, name, still_open=True)
         connection.pragma("temp_store", "memory")
-        connection.pragma("journal_mode", "truncate" if durable else "delete")
+        journal_mode = "truncate" if durable else "delete"
+        connection.pragma("journal_mode", journal_mode if self._disk.has_journals else "memory")
         connection.pragma("synchronous", "full")
         return connection
 
@@ -166,7 +170,7 @@ class SimVfs(apsw.VFS):
         self._open[path] += 1
         if self._open[path] == 1 and flags[0] & apsw.SQLITE_OPEN_MAIN_DB and not self._has_journal(path):
             self._committed(path)
-        return cast("apsw.VFSFile", _VfsFile(file, partial(self._closed, path)))
+        return cast("apsw.VFSFile", _VfsFile(file, partial(self._closed, path), partial(self._synced, path)))
 
     @_translated
     def xDelete(self, filename: str, syncdir: bool) -> None:
@@ -193,6 +197,10 @@ class SimVfs(apsw.VFS):
     def _has_journal(self, path: str) -> bool:
         """Whether a transaction may have to be undone first, at whose end we hear of it."""
         return self.xAccess(path + JOURNAL_SUFFIX, 0)
+
+    def _synced(self, path: str) -> None:
+        if not self._disk.has_journals:  # then a transaction ends with the sync of its database
+            self._committed(path)
 
     def _committed(self, path: str) -> None:
         if path not in self._lasting:

@@ -4,11 +4,24 @@ At one or two desks, the owner stores, removes, offloads and backs up files. Com
 within a command; new ones recover, replace them and restore their folders; old ones are found again. The friends who
 hold the copies are off, full, lose their stores, leave, and are revoked.
 
-Begin with `plans`; `life` carries one out, by `files`, `backups`, `troubles` and `thief`. An `oracle` sees all disks,
-without asking any node. What must hold, and where it is checked:
+Backups are scheduled or manual, with or without keep rules and a local copy. The owner compacts, repairs, changes the
+number of copies, and writes S3 objects. Blocks rot in every copy, computers start from old disk images, clocks are
+wrong, friends take turns being online, and one may store in a bucket.
+
+Begin with `plans`; `life` carries one out, by `files`, `backups`, `upkeep`, `conditions`, `troubles` and `thief`.
+Four rules hold capsa to what it told the owner:
+
+- `restores`: every snapshot that is listed, and not reported as damaged, restores exactly.
+- `restores`: if the status is green, that also holds on a new computer after the loss of this one. `verdicts` checks
+  every other green status against the disks.
+- `ending`: once the faults have ended, one backup and repair make the status green, or they name what is lost.
+- `clearance`: after everything is removed and the bins have expired, the holders are nearly empty.
+
+For the other rules, an `oracle` sees all disks, without asking any node:
 
 - `files`: every living computer can put, and reads what was acknowledged with all copies while its holders answer.
 - `book`, before each loss: nothing is gone but what was removed. After it: a file outlives all its copies but one.
+- `retention`: keep rules forget neither the last run, nor the last snapshot that has copies.
 - `backups`: a mirror removes what was deleted, also on a successor, and nothing else. Scheduled backups come back.
 - `verdicts`, after each act: green means that other computers alone have every file.
 - `troubles`: a revocation says which files it loses.

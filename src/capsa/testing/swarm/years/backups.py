@@ -7,11 +7,11 @@ import os
 import random
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Set
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 
 from msgspec.structs import replace
 
-from capsa.api.backup.run import BackupOrder, back_up
+from capsa.api.backup.run import BackupOrder, BackupSummary, back_up
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
 from capsa.api.health.verdict import ask_health
@@ -19,20 +19,25 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.backups import list_backups, store_settings
+from capsa.api.schedule.folders import BackupArguments, backup
 from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.api.schedule.run import keep_folder
 from capsa.api.schedule.status import KeptRecords, read_records, write_records
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.client.puts.jobs import ignore_progress
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId
 from capsa.core.schedule import FolderRule, Run, RunOrder, history_of
+from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Put
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
-from capsa.testing.swarm.years.cast import Cast, Command, now
+from capsa.testing.swarm.years.cast import Cast, Command, desk_of, now
 from capsa.testing.swarm.years.folders import Folder
-from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.plans import Does, Feature, Seen
+from capsa.testing.swarm.years.retention import Retention
 
 _Store = Callable[[HomeConnection, Folder, Mapping[str, Put]], Awaitable[bool]]
 """Stores a folder, whose files have these puts; returns whether the mirror came to its end."""
@@ -44,6 +49,14 @@ class Backups:
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast
         self._book = book
+        self._retention = Retention(cast, book)
+        features = cast.plan.features
+        self._rules = KeepRules(last=2 * (Feature.KEEP_LAST in features), daily=2 * (Feature.KEEP_DAILY in features))
+        self._has_local_copy = Feature.NO_LOCAL_COPY not in features
+        self.results: dict[str, BackupSummary | CapsaError] = {}
+        """The result of each computer's last backup by hand."""
+        self.in_use = set[str]()
+        """The computers that have made a backup."""
         self._folders: dict[str, Folder] = {}
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """One thing at a time is done to a computer's folder."""
@@ -51,8 +64,8 @@ class Backups:
     def folder(self, home: str) -> Folder:
         """Return the folder of a computer; all computers that stand at one desk store theirs under one key."""
         if home not in self._folders:
-            key = "kanarie" if self._cast.plan.one_folder else f"kanarie {home.rstrip('0123456789')}"
-            self._folders[home] = Folder(self._cast.scratch / home / key, key)
+            key = "kanarie" if self._cast.plan.one_folder else f"kanarie {desk_of(home)}"
+            self._folders[home] = Folder(self._cast.scratch / home / key, key, self._cast.plan.features)
         return self._folders[home]
 
     async def mirror(self, how: Command, chance: random.Random) -> bool:
@@ -71,6 +84,67 @@ class Backups:
 
         return await self._store(how, chance, store)
 
+    async def by_hand(self, how: Command, chance: random.Random, *, change: bool = True) -> bool:
+        """Change the folder, and back it up as `backup` does."""
+        cast, home = self._cast, how.home
+        options = BackupArguments(keep=self._rules, local_copy="yes" if self._has_local_copy else "no", adopt=True)
+
+        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+            try:
+                async with self._with_rules(connection, home):
+                    done = self.results[home] = await backup(connection, folder.path, folder.key, options)
+            except CapsaError as error:
+                self.results[home] = error
+                raise
+            if done.failed:
+                return False
+            self._note_backup(home, puts, done.snapshot)
+            if done.exit_code:
+                cast.reached.note(Seen.SHORT_BACKUP)
+            if done.remote:
+                cast.reached.note(Seen.NO_LOCAL_COPY)
+            # A schedule that was resumed without stored settings does not mirror.
+            return not done.left_undone and all(rule.mirror for rule in read_settings(connection.home.root).keep or ())
+
+        self.results.pop(home, None)
+        await self._store(how, chance, store, change=change)
+        self._date_settings(home)
+        return isinstance(self.results.get(home), BackupSummary)
+
+    async def apply_rules(self, how: Command, chance: random.Random) -> bool:
+        """Run `forget --keep-last` for the folder; return whether that forgot a snapshot."""
+        key, rules = self.folder(how.home).key, KeepRules(last=chance.choice((1, 1, 1, 2)))
+
+        async def work(connection: HomeConnection) -> bool:
+            async with self._retention.applying(connection, how.home, key):
+                return bool((await forget_snapshots(connection, SnapshotChoice(folder=(key,)), rules)).forgotten)
+
+        return await self._cast.command(how, work) is True
+
+    def _with_rules(self, connection: HomeConnection, home: str) -> AbstractAsyncContextManager[None]:
+        return self._retention.applying(connection, home, self.folder(home).key) if self._rules else nullcontext()
+
+    def _note_backup(self, home: str, puts: Mapping[str, Put], snapshot: Snapshot | None) -> None:
+        """Note that a backup has stored all files, and what its snapshot must restore."""
+        cast, book = self._cast, self._book
+        self.in_use.add(home)
+        if snapshot is not None:
+            cast.tell(
+                f"  {home} made snapshot {snapshot.id[:8]}: {snapshot.files} files, {snapshot.lacking} lack copies"
+            )
+        for key, put in puts.items():  # a run does not tell which files it found unchanged
+            book.ledger.acknowledge(key, put, now(), unchanged=True)
+        # A snapshot shows the current versions, and in these plans another command may replace them meanwhile.
+        is_contested = cast.is_concurrent and (cast.plan.one_folder or cast.plan.has(Does.STEAL))
+        if snapshot is not None and not snapshot.partial and not is_contested:
+            book.backed_up[snapshot.id] = {key: put.content for key, put in puts.items()}
+            if not book.forks:
+                book.last_run[home] = snapshot.id
+        if Feature.OLD_FILES in cast.plan.features:
+            cast.reached.note(Seen.OLD_FILES)
+        if desk_of(home) != cast.plan.desks[0]:
+            cast.reached.note(Seen.SECOND_COMPUTER)
+
     async def night(self, how: Command, chance: random.Random) -> bool:
         """Change the folder, and have it backed up as the node's scheduler does."""
 
@@ -78,23 +152,35 @@ class Backups:
             root, began = connection.home.root, connection.clock.now()
             if not read_settings(root).keep:
                 keep = f'[[keep]]\nfolder = "~/{how.home}/{folder.key}"\nkey = "{folder.key}"\nmirror = true\n'
+                keep += "movable = true\n" * (Feature.PACKED_FILES in self._cast.plan.features)
+                keep += "" if self._has_local_copy else 'local_copy = "no"\n'
                 (root / SETTINGS_FILE).write_text(keep)
                 self._date_settings(how.home)
             [rule] = read_settings(root).keep or ()
             history = history_of(rule, read_records(root).folders, began)
             write_records(root, KeptRecords({rule.key: replace(history, changed=True)}))
+            order = RunOrder(str(root), rule, history, 0.0, snapshot=True, forget=self._rules)
+            before = await self._runs(connection, how.home)
             try:
-                run = await keep_folder(connection, RunOrder(str(root), rule, history, 0.0, snapshot=True))
+                async with self._with_rules(connection, how.home):
+                    run = await keep_folder(connection, order)
             except CapsaError as error:
                 run = Run(problem=error.message)
             write_records(root, KeptRecords({rule.key: run.after(history, began)}))
             await store_settings(connection)
             if not run.problem and not run.failed:
-                for key, put in puts.items():  # a run does not tell which files it found unchanged
-                    self._book.ledger.acknowledge(key, put, now(), unchanged=True)
+                new = [one for name, one in (await self._runs(connection, how.home)).items() if name not in before]
+                self._note_backup(how.home, puts, new[0] if run.snapshot and len(new) == 1 else None)
             return rule.mirror is not None and not (run.problem or run.failed or run.kept_back)
 
         return await self._store(how, chance, store)
+
+    async def _runs(self, connection: HomeConnection, home: str) -> dict[str, Snapshot]:
+        """Return the snapshots of a computer's folder by their ids: a scheduled backup does not name its own."""
+        if not self._cast.is_concurrent:
+            with suppress(CapsaError):
+                return {one.id: one for one in await list_snapshots(connection) if one.folder.startswith(f"~/{home}/")}
+        return {}
 
     async def garble(self, how: Command, chance: random.Random) -> None:
         """Garble the folder, and store it as `backup` does."""
@@ -130,12 +216,14 @@ class Backups:
         keys = {self.folder(home).key for home in scheduled if (cast.node(home), self.folder(home).key) in made}
         return sorted(keys.difference(self.folder(home).key for home in scheduled if home in cast.living))
 
-    async def _store(self, how: Command, chance: random.Random, store: _Store) -> bool:
+    async def _store(self, how: Command, chance: random.Random, store: _Store, *, change: bool = True) -> bool:
         cast, book, folder = self._cast, self._book, self.folder(how.home)
 
         async def work(connection: HomeConnection) -> bool:
             begun = now()
-            folder.change(chance, connection.clock.now())
+            book.last_run.pop(how.home, None)
+            if change:
+                folder.change(chance, connection.clock.now())
             files, devices = folder.read(), {cast.node(how.home), *cast.predecessors(how.home)}
             puts = {key: book.begin_put(how.home, key, data) for key, data in files.items()}
             had = {key: folder.had.pop(key) for key in (*files, *folder.deleted) if key in folder.had}

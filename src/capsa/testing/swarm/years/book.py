@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.results import StoredFile
 from capsa.core.catalog.heads import keep
@@ -14,8 +15,8 @@ from capsa.core.snapshots.record import SnapshotRecord
 from capsa.testing.swarm.ledger import Ledger, Put, PutStatus, Removal
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cast import Cast, now
-from capsa.testing.swarm.years.oracle import Knowledge, Look
-from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
+from capsa.testing.swarm.years.plans import Feature, Seen
 
 
 class Acknowledged(Struct, frozen=True):
@@ -46,6 +47,18 @@ class Book:
         self.losses = list[Loss]()
         self.forgotten = set[str]()
         """The ids of the snapshots that a command began to forget."""
+        self.ruled = set[str]()
+        """The folders to whose snapshots keep rules were applied."""
+        self.backed_up: dict[str, dict[str, bytes]] = {}
+        """The files that each snapshot must restore, by its id."""
+        self.last_run: dict[str, str] = {}
+        """The id of the snapshot of each computer's last backup, if the owner was told of it."""
+        self.forks: dict[str, float] = {}
+        """When computers started from old disk images, until their catalogs have joined the later ones."""
+        self._destroyed: dict[bytes, float] = {}
+        """When blocks lost their last copy, if backups keep no local copy and so go by receipts."""
+        self._verified: dict[str, float] = {}
+        self._outdated: dict[str, list[Knowledge]] = {}
         self._snapshots: dict[str, SnapshotRecord] = {}
         """Those that were whole since the last loss, by their ids."""
         self._rewriting, self._rewritten = 0, 0.0
@@ -87,30 +100,92 @@ class Book:
         finally:
             self._rewriting, self._rewritten = self._rewriting - 1, now()
             self._excuse_rewritten()
+            self.backed_up.clear()
 
     def is_rewritten(self, *, since: float) -> bool:
         """Whether that was so at any moment `since` then."""
-        return bool(self._rewriting) or self._rewritten > since
+        return bool(self._rewriting or self.forks) or self._rewritten > since
 
     def _excuse_rewritten(self) -> None:
         self._snapshots = {}
+        self._excuse_removed()
+
+    def _excuse_removed(self) -> None:
         for put in (put for key in self.ledger.keys for put in self.ledger.puts(key)):
             if put.status is PutStatus.REMOVED:
                 put.status = PutStatus.OPEN
+
+    def lower_copies(self, copies: int) -> None:
+        """Note that the owner wants only so many copies from now on, the home's included."""
+        self.complete = [replace(one, copies=min(one.copies, copies)) for one in self.complete]
+
+    # --- old disk images, and rot
+
+    def begin_fork(self, home: str, believed: list[Knowledge]) -> None:
+        """Note that a computer has gone back to a time at which the others had this.
+
+        No single head shows the whole catalog now, so `check` is put off until `end_forks`.
+        """
+        self.forks.setdefault(home, now())
+        self._outdated[home] = believed
+        self._verified.pop(home, None)
+        self.last_run.pop(home, None)
+
+    def end_forks(self, home: str) -> None:
+        """Note that a computer has written while it knew all heads, which joins its fork and those of lost ones."""
+        for one in [one for one in self.forks if one == home or one not in self._cast.living]:
+            since, self._rewritten = self.forks.pop(one), now()
+            self._cast.reached.note(Seen.FORK_JOINED)
+            self._excuse_removed()
+            for key in self.ledger.keys:  # the image took files for unchanged that were removed since it was made
+                earlier = {put.content for put in self.ledger.puts(key) if put.begun < since}
+                for put in self.ledger.puts(key):
+                    if put.begun >= since and put.content in earlier:
+                        put.status = PutStatus.OPEN
+
+    def note_verified(self, home: str, begun: float) -> None:
+        """Note that a computer has run `verify --deep` with all members online."""
+        self._verified[home] = begun
+        self._outdated.pop(home, None)
+
+    def is_verified(self, home: str) -> bool:
+        """Whether a computer has run `verify --deep` since the last loss, if there was any."""
+        return all(loss.at <= self._verified.get(home, 0.0) for loss in self.losses)
+
+    def unverified(self, home: str) -> list[Knowledge]:
+        """Return what a computer may believe to exist until it verifies: rotten blocks, and what its image knew."""
+        rotten = frozenset(block for block, at in self._cast.rotted.items() if at > self._verified.get(home, 0.0))
+        return [Knowledge(rotten), *self._outdated.get(home, ())]
+
+    def _excuse_unnoticed(self, look: Look, key: str) -> None:
+        """Allow for deduplication against a block whose loss was not noticed yet."""
+        cast, view = self._cast, look.view(key)
+        lost = cast.rotted | self._destroyed
+        for version in (*view.versions, *view.removed) if lost else ():
+            if version.root in cast.platters.payloads and lost.keys() & cast.oracle.blocks_of(version):
+                for put in self.ledger.puts(key):
+                    is_aware = max(lost.values()) < self._verified.get(put.device, 0.0) < put.begun
+                    if put.content == self.contents.get(version.digest) and not is_aware:
+                        put.status = PutStatus.OPEN
 
     # --- losses
 
     def check(self) -> None:
         """Check that the disks that exist have all that is to be there, and nothing that was removed."""
         cast = self._cast
+        if self.forks:
+            return
         if self._rewriting:
             self._excuse_rewritten()
         look = cast.look(home for home in cast.homes if home not in cast.lost)
         for key in self.ledger.keys:
             self._excuse_superseded(look, key)
+            self._excuse_unnoticed(look, key)
             self.ledger.check(key, self._found(look, key), "the disks of all")
-        whole = self._whole_snapshots(look)
-        for name in sorted(self._snapshots.keys() - self.forgotten - whole.keys()):
+        whole = {id_of(one) for one in look.snapshots() if look.has_snapshot(one)}
+        ruled = {name for name, record in self._snapshots.items() if record.prefix in self.ruled}
+        forgotten = self.forgotten | ruled.difference(map(id_of, look.snapshots()))
+        for name in sorted(self._snapshots.keys() - forgotten - whole):
             violated(Invariant.SNAPSHOTS_KEPT, f"snapshot {name} was whole and is not, though nothing was lost since")
         self._snapshots = self._whole_snapshots(cast.look(cast.members))
 
@@ -118,8 +193,14 @@ class Book:
     def losing(self, *homes: str) -> Iterator[None]:
         """Check all before what these computers have is put out of reach, and write off what that destroys."""
         self.check()
-        self.losses += [Loss(home, now(), self._cast.knowledge(home)) for home in homes]
+        cast = self._cast
+        losses = [Loss(home, now(), cast.knowledge(home)) for home in homes]
+        self.losses += losses
         yield
+        if Feature.NO_LOCAL_COPY in cast.plan.features:
+            had = frozenset[bytes]().union(*(loss.had.blocks for loss in losses))
+            left = (cast.knowledge(home).blocks for home in cast.members)
+            self._destroyed |= dict.fromkeys(had.difference(*left), now())
         self.write_off()
 
     def write_off(self) -> None:
@@ -128,7 +209,7 @@ class Book:
         known = [*map(cast.knowledge, cast.members)]
         look = cast.oracle.look(known, keep(head for one in known for head in one.heads))  # as when all have met
         found = {key: self._found(look, key) for key in self.ledger.keys}
-        for key, put, copies in ((one.key, one.put, one.copies) for one in self.complete):
+        for key, put, copies in ((one.key, one.put, one.copies) for one in self.complete if not self.forks):
             self._excuse_superseded(look, key)
             lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cast.revoked
             if put.status is PutStatus.STORED and put.content not in found[key] and len(lost) < copies:
@@ -146,10 +227,11 @@ class Book:
         """Allow for what forgetting a snapshot does: it removes the earlier versions that it showed."""
         view = look.view(key)
         newest = max((*view.versions, *view.removed), key=lambda one: (one.lamport, one.dot), default=None)
-        gone = {self.contents[version.digest] for version in view.removed if version != newest and self.forgotten}
+        removed = view.removed if self.forgotten or self.ruled else ()
+        gone = {self.contents[version.digest] for version in removed if version != newest}
         for put in self.ledger.puts(key):
             if put.status is PutStatus.STORED and put.content in gone:
                 put.status = PutStatus.OPEN
 
     def _whole_snapshots(self, look: Look) -> dict[str, SnapshotRecord]:
-        return {one.batch.hex(): one for one in look.snapshots() if not one.lacking and look.has_snapshot(one)}
+        return {id_of(one): one for one in look.snapshots() if not one.lacking and look.has_snapshot(one)}

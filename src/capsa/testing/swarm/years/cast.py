@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import math
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -23,7 +25,9 @@ from capsa.testing.swarm.platters import Platters
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.years.oracle import Knowledge, Look, Oracle
-from capsa.testing.swarm.years.plans import FRIENDS, Does, YearsPlan
+from capsa.testing.swarm.years.plans import FRIENDS, Does, Feature, YearsPlan
+from capsa.testing.world.bucket import SimBucket
+from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.homes import connect, lay_out_home
 from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Circle, Member, SimulatedClient
@@ -83,6 +87,15 @@ class Cast(Machines):
         self.recovering = set[str]()
         """New computers on which `recover` has not succeeded."""
         self.offline = set[str]()
+        self.is_concurrent = False
+        """Whether acts may overlap at present."""
+        self.copies = {plan.copies}
+        """All numbers of copies that the owner has asked for."""
+        self.clock_errors: Mapping[str, float] = {}
+        self.rotted: dict[bytes, float] = {}
+        """When the copies of a block rotted, by its id."""
+        self.story = list[str]()
+        """What has happened, for the report of a violation."""
         self.born: dict[str, float] = {}
         self.changed: dict[str, float] = {}
         """When each computer was last started or stopped, or lost or regained its network."""
@@ -90,7 +103,9 @@ class Cast(Machines):
         self.platters = Platters()
         self.oracle = Oracle(self.keys, self.platters.payloads)
         self._wiped = set[str]()
-        self.promises = Promises(self.circle.network, self.hosts, self._wiped, self.platters, restored=self._wiped)
+        self._damaged = set[str]()
+        self.promises = Promises(self.circle.network, self.hosts, self._damaged, self.platters, restored=self._wiped)
+        self.promises.folders_count = Feature.NO_LOCAL_COPY in plan.features
         self.observer = self.promises
         self._window = Window()
         self._known: dict[str, Knowledge] = {}
@@ -103,6 +118,10 @@ class Cast(Machines):
             self._add(member)
         for desk in plan.desks[1:]:
             self.add_computer(desk)
+
+    def tell(self, event: str) -> None:
+        """Add a line to the story."""
+        self.story.append(f"{now():8.3f} {event}")
 
     # --- who is who
 
@@ -144,6 +163,11 @@ class Cast(Machines):
         roster, node = self._roster(home), self.node(other)
         return roster is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
+    def is_complete(self, home: str) -> bool:
+        """Whether a computer knows that all lost computers are revoked, so that it waits for none of them."""
+        roster = self._roster(home)
+        return roster is not None and all(roster.owner_of(self.node(one)) is None for one in self.lost | self.revoked)
+
     def unheard_of(self, home: str) -> list[str]:
         """Return the friends whose admission a computer does not know of."""
         roster = self._roster(home)
@@ -165,7 +189,11 @@ class Cast(Machines):
 
     def _add(self, member: Member) -> str:
         name = member.name
-        self.circle.add(self._window.watched(member))
+        member = self._window.watched(member)
+        if name == FRIENDS[0] and Feature.BUCKET in self.plan.features:
+            bucket = self.platters.buckets[name] = SimBucket(latency_s=0.02)
+            member = dataclasses.replace(member, make_node=partial(member.make_node, bucket=bucket))
+        self.circle.add(member)
         self.circle.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
         if member.config.bootstrap:  # a card or an invite has more addresses than one
             known = (
@@ -183,6 +211,7 @@ class Cast(Machines):
 
     def start(self, home: str) -> None:
         self.changed[home] = self._started[home] = now()
+        self.host(home).disk.has_journals = False
         super().start(home)
 
     def switch_on(self, home: str) -> None:
@@ -216,11 +245,33 @@ class Cast(Machines):
         """Move all clocks on, as if all computers were suspended for so long."""
         self._slept += seconds
         for host in self.hosts():
-            host.clock.offset = self._slept
+            host.clock.offset = self._slept + self.clock_errors.get(host.name, 0.0)
+
+    def set_clock_errors(self, errors: Mapping[str, float]) -> None:
+        """Set the clocks of some computers wrong by so many seconds, and all others right."""
+        self.clock_errors = errors
+        self.sleep(0.0)
+
+    def rot(self, home: str, block: bytes) -> None:
+        """Damage a computer's copy of a block. Until it notices, it may confirm that copy."""
+        self.platters.rot(self.host(home), block)
+        self.rotted[block] = now()
+        self._damaged.add(home)
+        known = self.knowledge(home)
+        self._known[home] = replace(known, blocks=known.blocks - {block})
+
+    def replace_disk(self, home: str, disk: SimDisk) -> None:
+        """Give a computer that is off an older disk, whose receipts may be outdated."""
+        self.host(home).disk = disk
+        self.forgive(home)
+        others = {self.node(one) for one in self.homes if one != home}
+        self.promises.forked |= {head.device for head in self._known[home].heads} - others
+        self._known[home] = Knowledge()
 
     def forgive(self, home: str) -> None:
         """Note that a computer lost its store: the copies that it confirmed may be missing."""
         self._wiped.add(home)
+        self._damaged.add(home)
         self._known[home] = replace(self._known[home], blocks=frozenset())
 
     def has_run(self, home: str, *, since: float) -> bool:
@@ -232,7 +283,20 @@ class Cast(Machines):
         is_there = self.has_run(home, since=since) and self.host(home).running and home not in self.offline
         return is_there and self.changed[home] <= since
 
+    def all_have_heard(self) -> bool:
+        """Whether all members have been online for long enough to exchange their heads."""
+        return all(self.answers(home, since=now() - HEARD_SECONDS) for home in self.members)
+
+    async def wait_until_heard(self) -> None:
+        """Wait until the member that came online last has had the time to exchange heads."""
+        last = max((self.changed[home] for home in self.members), default=0.0)
+        await asyncio.sleep(max(0.0, last + HEARD_SECONDS - now()) + 1)
+
     # --- what is where
+
+    def stored_size(self, home: str) -> int:
+        """Return the bytes of all blocks that a computer has."""
+        return sum(len(self.platters.payloads[block]) for block in self.knowledge(home).blocks)
 
     def knowledge(self, home: str) -> Knowledge:
         """Return what a computer has now, or had when it was switched off."""
@@ -275,7 +339,15 @@ class Cast(Machines):
         async def main(client: SimulatedClient) -> T:
             return await work(await connect(client, self.folder_of(how.home), keys, self.host(how.home).clock))
 
-        return await self.run(how.home, main, steps=how.steps, kill=how.kill)
+        outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill)
+        if isinstance(outcome, CapsaError):
+            self.tell(f"  {how.home} was told: {outcome.message}")
+        return outcome
+
+
+def desk_of(home: str) -> str:
+    """Return the desk at which one of the owner's computers stands."""
+    return home.rstrip("0123456789")
 
 
 def now() -> float:

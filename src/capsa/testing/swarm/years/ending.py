@@ -8,26 +8,38 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
+from capsa.api.backup.run import BackupSummary
 from capsa.api.copies.departure import undo_leaving
-from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.reconciliation import repair_copies
+from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
+from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.schedule.backups import store_settings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
+from capsa.core.health.diagnosis.findings import Level
 from capsa.core.health.files import Safety
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import Cast, Command, now
-from capsa.testing.swarm.years.files import Files
-from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.files import KEYS, OBJECTS, Files
+from capsa.testing.swarm.years.oracle import id_of
+from capsa.testing.swarm.years.plans import Feature, Seen
+from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.upkeep import Upkeep
 from capsa.testing.swarm.years.verdicts import Verdicts
 
 _PATIENCE_SECONDS: Final = 400.0
 _LAG_SECONDS: Final = 3600.0
 """After which a node tells the owner's other computers that a backup works again."""
+_OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
+"""Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
+_LOSS_SHARE: Final = 0.2
+"""Of the lives, how many end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
 
 
@@ -35,7 +47,15 @@ class Ending:
     """Heals all, and checks the outcome."""
 
     def __init__(
-        self, cast: Cast, book: Book, files: Files, backups: Backups, troubles: Troubles, verdicts: Verdicts
+        self,
+        cast: Cast,
+        book: Book,
+        files: Files,
+        backups: Backups,
+        troubles: Troubles,
+        verdicts: Verdicts,
+        upkeep: Upkeep,
+        restores: Restores,
     ) -> None:
         self._cast = cast
         self._book = book
@@ -43,20 +63,26 @@ class Ending:
         self._backups = backups
         self._troubles = troubles
         self._verdicts = verdicts
+        self._upkeep = upkeep
+        self._restores = restores
         self._chance = random.Random(cast.plan.seed)
 
-    async def check(self) -> None:
-        """Raise a `ViolationError` unless all ends well."""
+    async def check(self) -> bool:
+        """Raise a `ViolationError` unless all ends well; return whether the owner has a computer left."""
         cast = self._cast
         if not await self._heal():
-            return
+            return False
         await _eventually(Invariant.REPLICATED, self._claim_again)
+        await self._restores.restore_all(Command(cast.living[-1]), self._chance)
+        await self._back_up_and_repair()
         await _eventually(Invariant.LOSS_TOLD, self._miscounted)
+        cast.tell("the owner removes what is lost, and resumes backups")
         await _eventually(Invariant.LOSS_TOLD, self._clear_away)
         await _eventually(Invariant.LOSS_TOLD, self._renew_folders)
         await _eventually(Invariant.BACKUPS_RETURN, self._unmentioned)
         for home in cast.living:
-            await self._files.put(Command(home), self._chance)
+            if cast.plan.is_concurrent:
+                await self._files.put(Command(home), self._chance)
             await self._backups.settle(home, self._chance)
         await _eventually(Invariant.BACKUPS_RETURN, self._run_again)
         cast.sleep(_LAG_SECONDS)
@@ -68,6 +94,11 @@ class Ending:
         for home in cast.living:
             await self._files.read(Command(home), self._chance)
         self._book.check()
+        if not cast.lost and self._chance.random() < _LOSS_SHARE:
+            cast.tell(f"{cast.living[-1]} is green, and is lost")
+            await self._restores.restore_elsewhere(Command(cast.living[-1]), self._chance)
+            await self._troubles.revoke_lost(Command(cast.living[-1]), self._chance)
+        return True
 
     # --- healing
 
@@ -85,7 +116,7 @@ class Ending:
             await troubles.evict(Command(friend), chance, undo=True)
         how = Command(cast.living[-1])
         await troubles.write_off_overlooked(how.home)
-        for _ in range(cast.plan.copies - len(cast.friends)):
+        for _ in range(max(cast.copies) - len(cast.friends)):
             await troubles.invite(how, chance)
         await cast.circle.met(*cast.members)
         for home in sorted(cast.lost | cast.revoked):
@@ -94,6 +125,40 @@ class Ending:
         self._book.check()
         self._book.write_off()
         return True
+
+    async def _back_up_and_repair(self) -> None:
+        """Check that one backup and repair at each computer make its files safe, unless they name what is lost."""
+        cast = self._cast
+        cast.tell("each computer backs up and repairs")
+        for home in cast.living:
+            await self._upkeep.notice_losses(home)
+            if home in self._backups.in_use:
+                await self._back_up(home)
+        reports = {home: await cast.command(Command(home), repair_copies) for home in cast.living}
+        for home, report in reports.items():
+            if not isinstance(report, CopyReport):
+                violated(Invariant.BACKUP_HEALS, f"{home} cannot repair: {report!r}")
+            if (report.lost and report.lacking) or report.damaged_snapshots:
+                cast.reached.note(Seen.LOSS_NAMED)
+            else:
+                await _eventually(Invariant.BACKUP_HEALS, partial(self._unsafe, home))
+                cast.reached.note(Seen.HEALED)
+
+    async def _back_up(self, home: str) -> None:
+        """Back up a computer's folder as it is, and restore that: a file that is still in the folder is not lost."""
+        await self._backups.by_hand(Command(home), self._chance, change=False)
+        done = self._backups.results.get(home)
+        if not isinstance(done, BackupSummary) or done.failed or done.snapshot is None:
+            violated(Invariant.BACKUP_HEALS, f"{home} cannot back up: {done!r}")
+        await self._restores.check(home, done.snapshot, Invariant.BACKUP_HEALS)
+
+    async def _unsafe(self, home: str) -> str:
+        """Describe a finding of a computer's status that a backup and a repair should have ended, if there is one."""
+        status = await self._cast.command(Command(home), partial(assess, patience=None))
+        if not isinstance(status, Assessment):
+            return f"{home} gives no status: {status!r}"
+        left = [one for one in status.verdict.findings if one.level is not Level.OK and one.name not in _OTHER_REMEDIES]
+        return f"repair named no loss, and {home} says {left[0].message!r}" if left else ""
 
     # --- what the plan destroyed
 
@@ -107,7 +172,7 @@ class Ending:
         versions += [one for record in look.snapshots() for one in look.shown_by(record) or ()]
         if not (keys := [one.key for one in versions if one.claim in gone and look.has(one)]):
             return ""
-        outcome = await cast.command(Command(cast.living[-1]), partial(verify_copies, repair=True))
+        outcome = await cast.command(Command(cast.living[-1]), repair_copies)
         return f"nothing claims {keys[0]}: {outcome!r}"
 
     async def _miscounted(self) -> str:
@@ -128,7 +193,11 @@ class Ending:
         cast, book = self._cast, self._book
         look = cast.look(cast.members)
         versions = [one for view in look.views.values() for one in view.versions if not look.has(one)]
-        ids = [one.batch.hex() for one in look.snapshots() if not look.has_snapshot(one)]
+        whole = {id_of(one) for one in look.snapshots() if look.has_snapshot(one)}
+        ids = [id_of(one) for one in look.snapshots() if id_of(one) not in whole]
+        # A snapshot whose record is lost is known only by the listing.
+        if book.losses and isinstance(listed := await cast.command(Command(cast.living[-1]), list_snapshots), list):
+            ids = sorted({*ids, *(one.id for one in listed if one.damaged and one.id not in whole)})
 
         async def work(connection: HomeConnection) -> bool:
             if ids:
@@ -190,12 +259,20 @@ class Ending:
     async def _short(self) -> str:
         """Describe a file that lacks copies, if there is one."""
         cast = self._cast
+        copies = await cast.command(Command(cast.living[-1]), _wanted_copies)
+        if not isinstance(copies, int):
+            return f"{cast.living[-1]} does not tell the number of copies: {copies!r}"
         disks = [cast.knowledge(home).blocks for home in cast.members]
         for version in cast.look(cast.members).files:
             found = min(sum(block in disk for disk in disks) for block in cast.oracle.blocks_of(version))
-            if found <= version.copies:
-                return f"{version.key} is on {found} disks, and wanted on {version.copies + 1}"
+            is_remote = Feature.NO_LOCAL_COPY in cast.plan.features and version.key not in (*KEYS, *OBJECTS)
+            if found < (wanted := copies + (not is_remote)):
+                return f"{version.key} is on {found} disks, and wanted on {wanted}"
         return ""
+
+
+async def _wanted_copies(connection: HomeConnection) -> int:
+    return connection.facts.copies
 
 
 async def _eventually(invariant: Invariant, fault: Callable[[], Awaitable[str]]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import random
+from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Final
 
@@ -15,6 +16,13 @@ from capsa.api.results import FailedFile, OffloadedFile, RemovedFile
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.view.access_keys import AccessKeys
+from capsa.api.view.guard import BackedUpFolders, Guard, Sight
+from capsa.api.view.objects import ObjectView
+from capsa.client.writes.intake import IntakeRoom
+from capsa.core.access import AccessKey, Right
+from capsa.core.catalog.labels import Labels
+from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.ledger import PutStatus
@@ -24,6 +32,8 @@ from capsa.testing.swarm.years.cast import HEARD_SECONDS, LARGE, Cast, Command, 
 from capsa.testing.world.sources import START
 
 KEYS: Final = tuple(f"files/kanarie {number}" for number in range(5))
+OBJECTS: Final = tuple(f"objects/kanarie {number}" for number in range(3))
+_ACCESS_KEY: Final = AccessKey("program", "P", "secret", "objects", frozenset(Right))
 _MODIFIED: Final = datetime.fromtimestamp(START, UTC)
 
 
@@ -57,6 +67,22 @@ class Files:
         if outcome is not True and not how.steps and cast.has_run(how.home, since=begun):
             violated(Invariant.CAN_PUT, f"{how.home} cannot: {outcome!r}")
         return outcome is True
+
+    async def write_objects(self, how: Command, chance: random.Random) -> bool:
+        """Write two objects and delete a third, as the S3 frontend does for a bucket without versioning."""
+        book, (*written, deleted) = self._book, chance.sample(OBJECTS, len(OBJECTS))
+
+        async def work(connection: HomeConnection) -> bool:
+            for key in written:
+                with book.removing(how.home, [key], of=self._cast.computers):
+                    put = book.begin_put(how.home, key, draw_content(chance))
+                    await (await _object_view(connection)).write(key, _stream(put.content), lambda piece: None, Labels)
+                book.ledger.acknowledge(key, put, now(), unchanged=False)
+            with book.removing(how.home, [deleted], of=self._cast.computers):
+                await (await _object_view(connection)).delete(deleted, None, None)
+            return True
+
+        return await self._cast.command(how, work) is True
 
     async def remove(self, how: Command, chance: random.Random) -> bool:
         """Remove some keys, with all their versions."""
@@ -138,3 +164,18 @@ class Files:
         }
         stored = (one for one in book.complete if one.put.status is PutStatus.STORED and one.put.ended <= since)
         return there & {(one.key, one.put.content) for one in stored}
+
+
+async def _object_view(connection: HomeConnection) -> ObjectView:
+    async def look() -> Sight:
+        return Sight(connection, await connection.contents())
+
+    root = connection.home.root
+    if not (keys := AccessKeys(root)).all():
+        keys.add(_ACCESS_KEY)
+    guard = Guard(_ACCESS_KEY, keys, BackedUpFolders(root), connection.clock)
+    return ObjectView(guard, await look(), look, IntakeRoom(DEFAULT_SHAPE))
+
+
+async def _stream(data: bytes) -> AsyncIterator[bytes]:
+    yield data

@@ -6,7 +6,7 @@ import os
 import random
 import stat
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -15,17 +15,22 @@ from unittest import mock
 from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.sources import Fingerprint
 from capsa.core.files.attributes import Account, Attributes
+from capsa.testing.swarm.contents import content
+from capsa.testing.swarm.years.cast import LARGE
 from capsa.testing.swarm.years.files import draw_content
+from capsa.testing.swarm.years.plans import Feature
 from capsa.testing.world.sources import START
 
 _NAMES: Final = tuple(f"kanarie {number}" for number in range(5))
+_AGE_SECONDS: Final = 600
 _MEMORY: Final = Path("/dev/shm")
 
 
 class Folder:
     """A folder on one computer, which is stored under a `key`, and what the user deleted in it."""
 
-    def __init__(self, path: Path, key: str) -> None:
+    def __init__(self, path: Path, key: str, features: Collection[Feature] = ()) -> None:
+        self._features = features
         self.path = path
         self.key = key
         self.deleted = set[str]()
@@ -47,14 +52,21 @@ class Folder:
 
     def change(self, chance: random.Random, now: float) -> None:
         """Delete some files and write others, at a Unix time."""
+        is_packed = Feature.PACKED_FILES in self._features
+        is_first = is_packed and not self.path.exists()
+        modified = now - _AGE_SECONDS * (Feature.OLD_FILES in self._features)
         self.path.mkdir(parents=True, exist_ok=True)
-        for name in _NAMES:
-            if (self.path / name).exists() and chance.random() < 0.3:
+        deleted_share = chance.choice((0.2, 0.4, 0.6)) if is_packed else 0.3
+        names = _NAMES
+        if Feature.SPARSE_PACKS in self._features and not is_first:
+            names, deleted_share = _NAMES[1:], 0.9
+        for name in names:
+            if (self.path / name).exists() and chance.random() < deleted_share:
                 (self.path / name).unlink()
                 self.deleted.add(f"{self.key}/{name}")
-        for name in chance.sample(_NAMES, chance.randint(1, 2)):
-            (self.path / name).write_bytes(draw_content(chance))
-            os.utime(self.path / name, (now, now))
+        for name in chance.sample(names, len(_NAMES) if is_first else chance.randint(1, 2)):
+            (self.path / name).write_bytes(_draw_packed(chance) if is_packed else draw_content(chance))
+            os.utime(self.path / name, (modified, modified))
             self.deleted.discard(f"{self.key}/{name}")
 
     def garble(self, chance: random.Random, now: float) -> None:
@@ -62,6 +74,10 @@ class Folder:
         for path in sorted(self.path.iterdir()):
             path.write_bytes(chance.randbytes(path.stat().st_size + 1))
             os.utime(path, (now, now))
+
+
+def _draw_packed(chance: random.Random) -> bytes:
+    return content(chance.randrange(16), chance.choice((700, 18_000, 18_000, 30_000, LARGE)))
 
 
 @contextmanager

@@ -5,26 +5,39 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
+from typing import Final
 from unittest import mock
+
+from msgspec.structs import replace
 
 from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.sometimes import Reached
+from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
+from capsa.testing.swarm.years.clearance import Clearance
+from capsa.testing.swarm.years.conditions import Conditions
 from capsa.testing.swarm.years.ending import Ending
 from capsa.testing.swarm.years.files import Files
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.swarm.years.plans import EVERY_DAY, Act, Does, Seen, YearsPlan
+from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.swarm.years.thief import Thief
 from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.upkeep import Upkeep
 from capsa.testing.swarm.years.verdicts import Verdicts
 from capsa.testing.world.world import World
+
+_CLEARANCE_SHARE: Final = 0.5
+"""Of the lives with concurrent acts, how many end by removing everything, which is slow with their many computers."""
+_MORNING_SECONDS: Final = 9 * 3600.0
+"""When a routine begins. Folders are dated to midnight, and a backup skips only those older than a minute."""
 
 
 class YearsLife:
@@ -33,11 +46,16 @@ class YearsLife:
     def __init__(self, world: World, plan: YearsPlan, scratch: Path, reached: Reached, done: Counter[str]) -> None:
         self._done = done
         self._cast = cast = Cast(world, plan, scratch, reached)
-        book = Book(cast)
+        self.story = cast.story
+        self._book = book = Book(cast)
         files, backups = Files(cast, book), Backups(cast, book)
         self._verdicts = Verdicts(cast, book)
         self._troubles = troubles = Troubles(cast, book, self._verdicts)
-        self._ending = Ending(cast, book, files, backups, troubles, self._verdicts)
+        self._conditions = conditions = Conditions(cast, book)
+        upkeep = Upkeep(cast, book)
+        self._restores = restores = Restores(cast, book, conditions, upkeep, troubles, self._verdicts)
+        self._ending = Ending(cast, book, files, backups, troubles, self._verdicts, upkeep, restores)
+        self._clearance = Clearance(cast, book, conditions, restores)
         thief = Thief(cast, book, backups, troubles)
         self._at_a_computer: dict[Does, Callable[[Command, random.Random], Awaitable[bool]]] = {
             Does.PUT: files.put,
@@ -50,6 +68,26 @@ class YearsLife:
             Does.FORGET: files.forget,
             Does.READ: files.read,
             Does.DRILL: self._verdicts.drill,
+            Does.BACKUP: backups.by_hand,
+            Does.BACKUP_AGAIN: partial(backups.by_hand, change=False),
+            Does.APPLY_RULES: backups.apply_rules,
+            Does.COMPACT: upkeep.compact,
+            Does.REPAIR: upkeep.repair,
+            Does.COPIES: upkeep.change_copies,
+            Does.S3: files.write_objects,
+            Does.RESTORE_ALL: restores.restore_all,
+            Does.RESTORE_ELSEWHERE: restores.restore_elsewhere,
+            Does.DAYS: conditions.pass_days,
+            Does.ROT: conditions.rot,
+            Does.TAKE_IMAGE: conditions.take_image,
+            Does.OLD_IMAGE: conditions.restore_image,
+            Does.NO_SPACE: conditions.limit_space,
+            Does.SPACE: conditions.make_space,
+            Does.TURN: conditions.take_turn,
+            Does.ISOLATE: conditions.isolate,
+            Does.REUNITE: conditions.reunite,
+            Does.WRONG_CLOCK: conditions.set_clock_wrong,
+            Does.RIGHT_CLOCKS: conditions.correct_clocks,
             Does.LOSE: troubles.lose,
             Does.REPLACE: troubles.replace,
             Does.REVOKE_LOST: troubles.revoke_lost,
@@ -71,20 +109,45 @@ class YearsLife:
 
     async def live(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
-        await self._cast.gather()
-        begun = now()
+        cast, chance = self._cast, random.Random(self._cast.plan.seed)
+        await cast.gather()
+        if routine := [act for act in cast.plan.acts if act.routine]:
+            await self._follow_routine(routine, chance)
+        begun, cast.is_concurrent = now(), True
         async with asyncio.TaskGroup() as acts:
-            for act in self._cast.plan.acts:
+            for act in (one for one in cast.plan.acts if not one.routine):
                 acts.create_task(self._do(act, begun + act.at))
-        await self._ending.check()
+        cast.is_concurrent = False
+        if any(cast.knowledge(home).blocks for home in cast.platters.buckets):
+            cast.reached.note(Seen.IN_BUCKET)
+        cast.tell("all faults end")
+        has_ended = await self._ending.check()
+        if has_ended and (not cast.plan.is_concurrent or chance.random() < _CLEARANCE_SHARE):
+            cast.tell("the owner removes everything")
+            await self._clearance.check(chance)
+
+    async def _follow_routine(self, acts: Sequence[Act], chance: random.Random) -> None:
+        """Do one act after the other, then end the lasting faults, and have forked catalogs joined."""
+        cast = self._cast
+        cast.sleep(_MORNING_SECONDS)
+        for act in acts:
+            await self._do(act, now() + 1)
+            self._book.check()
+        await self._conditions.end_all(chance)
+        for home in cast.living if self._book.forks else ():
+            await self._at_a_computer[Does.PUT](Command(home), chance)
+            self._book.end_forks(home)
 
     async def _do(self, act: Act, when: float) -> None:
         """Do one thing when it is time, and ask one of the owner's computers for its verdict."""
         await asyncio.sleep(max(0.0, when - now()))
         cast, chance = self._cast, random.Random(act.chance)
         cast.world.trace.note("act", act.place, act.does)
+        cast.tell(f"{cast.at(act.place) or act.place}: {act.does}")
         if await self._carry_out(act, chance):
             self._done[act.does] += 1
+        else:
+            cast.tell(f"  (no effect: {act.does})")
         if cast.living:
             near = cast.at(act.place)
             home = near if near in cast.living and chance.random() < 0.8 else chance.choice(cast.living)
@@ -105,8 +168,11 @@ class YearsLife:
             cast.reached.note(Seen.LOST_AT_WORK)
             troubles.lose_now(home)
 
+        joins_forks = act.does in {Does.BACKUP, Does.NIGHT} and cast.all_have_heard()
         with cast.busy(home) if act.does in EVERY_DAY else nullcontext():
             done = await self._at_a_computer[act.does](Command(home, act.steps, lose if act.fatal else None), chance)
+        if done and joins_forks:
+            self._book.end_forks(home)
         if act.fatal:  # the command may have had fewer steps
             troubles.lose_now(home)
         return done
@@ -114,15 +180,26 @@ class YearsLife:
 
 def live_years(plan: YearsPlan) -> Account:
     """Live a plan of years from its beginning to its end."""
+    story = list[str]()
     with (  # intervals that are not among a node's settings are shortened, too
         scratch_folder() as scratch,
         mock.patch("capsa.node.peers.uptime._LOOK_SECONDS_MIN", QUICK.replicate),
         mock.patch("capsa.api.backup.run._COPIES_S", QUICK.replicate),
         mock.patch("capsa.node.blocks.sender._REFUSED_SECONDS", QUICK.repair_after),
+        mock.patch("capsa.api.copies.compaction._FREED_MIN", 0),  # else weekly compaction skips such small packs
     ):
 
         async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
-            await YearsLife(world, plan, scratch, reached, troubles).live()
+            life = YearsLife(world, plan, scratch, reached, troubles)
+            try:
+                await life.live()
+            finally:
+                story.extend(life.story)
 
         homes = len(plan.desks) + len(plan.friends) + sum(act.does is Does.RECOVER for act in plan.acts)
-        return account_for(plan.seed, homes, (str(act.does) for act in plan.acts), main)
+        account = account_for(plan.seed, homes, (str(act.does) for act in plan.acts), main)
+    if not account.invariant:
+        return account
+    # The newest events of the network explain a hang or a crash, but not a wrong result.
+    found = account.found if account.invariant == Invariant.ALIVE else account.found.partition("\n")[0]
+    return replace(account, found="\n".join([found, "What happened:", *story]))

@@ -19,7 +19,7 @@ from capsa.core.files.chunks import open_root as open_root_page
 from capsa.core.files.pages import DEFAULT_SHAPE, Root
 from capsa.core.ids import NodeId
 from capsa.core.keys import OwnerKeys
-from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
+from capsa.core.snapshots.record import RepackedRecord, SnapshotRecord, SnapshotState
 
 T = TypeVar("T")
 
@@ -31,6 +31,11 @@ class Knowledge(Struct, frozen=True):
 
     blocks: frozenset[bytes] = frozenset()
     heads: tuple[Head, ...] = ()
+
+
+def id_of(record: SnapshotRecord) -> str:
+    """Return the id by which commands list a snapshot, which a compaction does not change."""
+    return (record.first if isinstance(record, RepackedRecord) else record.batch).hex()
 
 
 class _MissingError(Exception):
@@ -78,6 +83,7 @@ class Look:
         self._oracle = oracle
         self._blocks = blocks
         self._heads = heads
+        self._read = set[bytes]()
 
     @cached_property
     def roots(self) -> list[PageRef]:
@@ -97,6 +103,14 @@ class Look:
     def files(self) -> list[VersionEntry]:
         """Return the current version of each file."""
         return [view.current for view in self.views.values() if view.current is not None]
+
+    def catalog_pages(self) -> set[bytes]:
+        """Return the ids of the pages of these catalogs."""
+        roots = self.roots
+        self._read = set()
+        for root in roots:
+            self._scan([root])
+        return set(self._read)
 
     def view(self, key: str) -> KeyView:
         """Return all that is known of a key."""
@@ -135,6 +149,7 @@ class Look:
         try:
             wanted = next(steps)
             while wanted.id in self._blocks:
+                self._read.add(wanted.id)
                 wanted = steps.send(self._oracle.page(wanted))
         except StopIteration as stop:
             result: T = stop.value

@@ -1,5 +1,9 @@
 """Draw from a seed what an owner does over the years, and what happens to the computers.
 
+A life begins with a routine: backups and faults, one after the other, with a random subset of the features ("Swarm
+testing", Groce et al., 2012). In every fifth life the routine is short, and concurrent acts follow it, amid which
+computers are lost.
+
 Acts do not depend on each other: one that cannot be done is left out. So a plan can be shrunk.
 """
 
@@ -8,9 +12,11 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
+from itertools import cycle
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.testing.world.sources import dice
 
@@ -22,6 +28,8 @@ SECONDS: Final = 70.0
 _DEEDS: Final = (2, 5)
 _TROUBLES_MAX: Final = 3
 _SEEDS_PER_THEFT: Final = 6
+_CONCURRENT_SHARE: Final = 0.2
+_ROUTINE_STEPS_MAX: Final = 150
 _STEPS_MAX: Final = 60
 _RECOVERY_SECONDS: Final = 6.0
 """How long a command waits that asks all members, the lost computer among them."""
@@ -40,6 +48,12 @@ class Does(StrEnum):
     FORGET = "forget snapshots"
     READ = "read all files"
     DRILL = "drill"
+    BACKUP = "change a folder, and back it up by hand"
+    BACKUP_AGAIN = "back up an unchanged folder"
+    APPLY_RULES = "forget by keep rules"
+    COMPACT = "compact"
+    REPAIR = "repair"
+    S3 = "write and delete S3 objects"
 
     LOSE = "a computer is lost"
     RECOVER = "recover on a new computer"
@@ -49,6 +63,21 @@ class Does(StrEnum):
     FIND = "a lost computer is found"
     STEAL = "a thief destroys all, and the computer"
     REWIND = "restore all as it was before the theft"
+
+    RESTORE_ALL = "restore every snapshot"
+    RESTORE_ELSEWHERE = "if green, lose the computer and restore every snapshot"
+    COPIES = "change the number of copies"
+    DAYS = "days pass and bins expire"
+    ROT = "every copy of a block rots"
+    TAKE_IMAGE = "take a disk image"
+    OLD_IMAGE = "start from the old disk image"
+    NO_SPACE = "all friends become full"
+    SPACE = "friends have space again"
+    TURN = "only this friend is on"
+    ISOLATE = "lose the network"
+    REUNITE = "all are online again"
+    WRONG_CLOCK = "the clock goes wrong"
+    RIGHT_CLOCKS = "clocks are set right"
 
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
@@ -78,18 +107,75 @@ class Seen(StrEnum):
     DESTROYED = "files were destroyed, and counted"
     VERSION_BACK = "a version came back after a theft"
     SNAPSHOT_BACK = "a snapshot came back after a theft"
+    RESTORED = "a snapshot was restored exactly"
+    RESTORED_ELSEWHERE = "a snapshot was restored without its computer"
+    DAMAGE_REPORTED = "a snapshot was reported as damaged"
+    RULE_FORGOT = "a keep rule forgot snapshots"
+    SHORT_BACKUP = "a backup ended short of copies"
+    NO_LOCAL_COPY = "a backup kept no local copy"
+    OLD_FILES = "a backup met files older than a minute"
+    SECOND_COMPUTER = "a second computer made a backup"
+    FORK_JOINED = "an old disk image wrote with all members online"
+    IN_BUCKET = "a bucket held copies"
+    HEALED = "one backup and repair made the files safe"
+    LOSS_NAMED = "a repair named what is lost"
+    EMPTIED = "the holders ended nearly empty"
+
+
+class Feature(StrEnum):
+    """A setting that holds for a whole life."""
+
+    KEEP_LAST = "--keep-last 2"
+    KEEP_DAILY = "--keep-daily 2"
+    NO_LOCAL_COPY = "--local-copy no"
+    BUCKET = "the first friend stores in a bucket"
+    OLD_FILES = "files are older than a minute"
+    PACKED_FILES = "most files are large enough for packs"
+    SPARSE_PACKS = "one file outlives the others in its pack"
 
 
 MUST_HAPPEN: Final = (*Does, *Seen)
 EVERY_DAY: Final = tuple(Does)[: tuple(Does).index(Does.LOSE)]
+_OTHER_DEEDS: Final = EVERY_DAY[EVERY_DAY.index(Does.REMOVE) : EVERY_DAY.index(Does.BACKUP)]
+_UPKEEP: Final = (Does.BACKUP, Does.APPLY_RULES, Does.COMPACT, Does.REPAIR)
 _OF_FRIENDS: Final = (Does.FULL, Does.WIPE, Does.VANISH, Does.LEAVE, Does.EVICT)
 _TROUBLES: Final = tuple(Does)[tuple(Does).index(Does.OFF) :]
+
+_FEATURE_SHARES: Final = {
+    Feature.KEEP_LAST: 0.25,
+    Feature.KEEP_DAILY: 0.45,
+    Feature.NO_LOCAL_COPY: 0.3,
+    Feature.BUCKET: 0.15,
+    Feature.OLD_FILES: 0.8,
+    Feature.PACKED_FILES: 0.85,
+}
+_EPISODES: Final = (
+    (Does.NO_SPACE, Does.BACKUP, Does.BACKUP, Does.DAYS, Does.SPACE),
+    (Does.BACKUP, Does.NO_SPACE, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT),
+    (Does.BACKUP, Does.ROT, Does.RESTORE_ALL, Does.BACKUP_AGAIN),
+    (Does.ROT, Does.BACKUP, Does.REPAIR),
+    (Does.TAKE_IMAGE, Does.BACKUP, Does.ISOLATE, Does.OLD_IMAGE, Does.BACKUP, Does.REUNITE, Does.APPLY_RULES),
+    (Does.TAKE_IMAGE, Does.BACKUP, Does.DAYS, Does.OLD_IMAGE, Does.REPAIR),
+    (Does.TURN, Does.BACKUP, Does.TURN, Does.BACKUP, Does.REPAIR, Does.REUNITE),
+    (Does.WRONG_CLOCK, Does.BACKUP, Does.RIGHT_CLOCKS, Does.APPLY_RULES),
+    (Does.BACKUP, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT, Does.DAYS),
+    (Does.FORGET, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT, Does.RESTORE_ALL),
+    (Does.COPIES, Does.BACKUP_AGAIN),
+    (Does.S3, Does.SNAPSHOT, Does.S3),
+    (Does.PUT, Does.OFFLOAD, Does.WIPE, Does.BACKUP_AGAIN),
+)
+"""Acts that take effect in this order. A routine interleaves a few episodes, and leaves some of their acts out."""
+_LOSSES: Final = (
+    (Does.BACKUP_AGAIN, Does.RESTORE_ELSEWHERE, Does.REPLACE, Does.RESTORE),
+    (Does.LOSE, Does.REUNITE, Does.RECOVER, Does.REPLACE, Does.RESTORE, Does.BACKUP),
+)
 
 
 class Act(Struct, frozen=True):
     """Something that happens `at` seconds after the beginning, at a desk or a friend's; `chance` seeds the details.
 
     A command with `steps` is killed at that message to or from its node; if it is `fatal`, its computer is lost then.
+    An act of the `routine` begins when the one before it has ended; the times of other acts count from the last one.
     """
 
     at: float
@@ -98,6 +184,7 @@ class Act(Struct, frozen=True):
     chance: int
     steps: int = 0
     fatal: bool = False
+    routine: bool = False
 
 
 class YearsPlan(Struct, frozen=True):
@@ -109,6 +196,12 @@ class YearsPlan(Struct, frozen=True):
     friends: tuple[str, ...]
     one_folder: bool
     acts: tuple[Act, ...]
+    features: tuple[Feature, ...] = ()
+
+    @property
+    def is_concurrent(self) -> bool:
+        """Whether concurrent acts follow the routine."""
+        return not all(act.routine for act in self.acts)
 
     def has(self, *kinds: Does) -> bool:
         """Whether all of these kinds of acts are planned."""
@@ -117,11 +210,56 @@ class YearsPlan(Struct, frozen=True):
 
 def draw_years(seed: int) -> YearsPlan:
     """Return the plan of a seed."""
+    chance, plan = dice(seed, "routine of years"), draw_concurrent(seed)
+    features = tuple(feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share)
+    if chance.random() < _CONCURRENT_SHARE:
+        # The way back from a theft goes by the holders' clocks.
+        episode = chance.choice([one for one in _EPISODES if Does.WRONG_CLOCK not in one or not plan.has(Does.STEAL)])
+        routine = _routine(chance, plan, [episode]) if chance.random() < 0.2 else []
+        kinds = chance.sample(_UPKEEP, chance.randint(0, 2))
+        upkeep = [_act(chance, chance.choice(plan.acts).at, does, chance.choice(plan.desks)) for does in kinds]
+        acts = sorted((*plan.acts, *upkeep), key=lambda act: act.at)
+        return replace(plan, features=features, acts=(*routine, *acts))
+    episodes: list[Sequence[Does]] = [*chance.sample(_EPISODES, chance.choice((1, 2, 2, 3)))]
+    if any(Does.COMPACT in one and Does.NO_SPACE not in one for one in episodes):  # else most packs stay half in use
+        features = tuple(dict.fromkeys((*features, Feature.PACKED_FILES, Feature.SPARSE_PACKS)))
+    needs_two = any(Does.TURN in one or Does.COPIES in one for one in episodes)
+    desks, copies = DESKS[: chance.choice((1, 1, 1, 1, 2))], chance.choice((1, 1, 2)) if needs_two else 1
+    plan = replace(plan, copies=copies, desks=desks, friends=FRIENDS[: 1 + needs_two], features=features)
+    if chance.random() < 0.2:
+        episodes.append(chance.choice(_LOSSES))
+    return replace(plan, acts=tuple(_routine(chance, plan, episodes)))
+
+
+def _routine(chance: random.Random, plan: YearsPlan, episodes: Sequence[Sequence[Does]]) -> list[Act]:
+    """Return a first backup at each desk, and the acts of some episodes, each of which overlaps the one before."""
+    steps = [(-1.0, Does.BACKUP, desk) for desk in plan.desks]
+    begin, scheduled_share, friends = 0.0, chance.choice((0, 0, 0.5, 1)), cycle(plan.friends)
+    for episode in episodes:
+        desk, is_loss = chance.choice(plan.desks), episode in _LOSSES
+        if is_loss:
+            begin = max(steps)[0] - chance.uniform(-1, 2)
+        for number, does in enumerate(episode):
+            at_a_friend = does in {Does.TURN, Does.WIPE, Does.REUNITE}
+            at_a_friend |= does is Does.WRONG_CLOCK and chance.random() < 0.3
+            if is_loss or not number or chance.random() < 0.9:
+                steps.append((begin + number, does, next(friends) if at_a_friend else desk))
+        begin += chance.uniform(0, len(episode) + 1)
+    acts = []
+    for _, planned, place in sorted(steps):
+        does = Does.NIGHT if planned is Does.BACKUP and chance.random() < scheduled_share else planned
+        killed_at = chance.randint(1, _ROUTINE_STEPS_MAX) if does in EVERY_DAY and chance.random() < 0.06 else 0
+        acts.append(Act(0.0, does, place, chance.randrange(2**32), killed_at, routine=True))
+    return acts
+
+
+def draw_concurrent(seed: int) -> YearsPlan:
+    """Return a plan with concurrent acts alone, and without features."""
     chance = dice(seed, "plan of years")
     copies, desks = chance.choice((1, 1, 1, 2)), DESKS[: chance.choice((1, 1, 2))]
     friends = FRIENDS[: copies + chance.choice((0, 1, 1))]
     backup = chance.choice((Does.MIRROR, Does.NIGHT))
-    deeds = [Does.PUT, backup, *chance.sample(EVERY_DAY[3:], 3)]
+    deeds = [Does.PUT, backup, *chance.sample(_OTHER_DEEDS, 3)]
     acts = [_act(chance, chance.uniform(0, 5), does, chance.choice(desks)) for does in deeds[:2]]
     for _ in range(chance.randint(*_DEEDS)):
         acts.append(_act(chance, chance.uniform(5, SECONDS), chance.choice(deeds), chance.choice(desks)))
@@ -179,6 +317,9 @@ def _theft(chance: random.Random, at: float, desk: str, backup: Does) -> Iterato
 def describe_years(plan: YearsPlan) -> Iterator[str]:
     """Yield a line for the network, and one for each act."""
     yield f"{', '.join(plan.desks)}; {', '.join(plan.friends)}; {plan.copies} copies besides the home's"
+    if settings := [*plan.features, *["all desks use one folder name"] * plan.one_folder]:
+        yield "; ".join(settings)
     for act in plan.acts:
+        when = "then" if act.routine else f"{act.at:.3f}"
         end = f", {'lost' if act.fatal else 'killed'} at step {act.steps}" * bool(act.steps)
-        yield f"{act.at:8.3f} {act.place:<5} {act.does}{end}"
+        yield f"{when:>8} {act.place:<5} {act.does}{end}"

@@ -25,7 +25,7 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command, now
-from capsa.testing.swarm.years.files import KEYS
+from capsa.testing.swarm.years.files import KEYS, OBJECTS
 from capsa.testing.swarm.years.oracle import Knowledge, Look
 from capsa.testing.swarm.years.plans import Seen
 from capsa.testing.swarm.years.troubles import Troubles
@@ -67,7 +67,7 @@ class Thief:
                 book.forgotten.update(ids)
                 await forget_snapshots(connection, SnapshotChoice(ids))
 
-        keys = {*KEYS, *(key for home in cast.computers for key in self._backups.folder(home).keys)}
+        keys = {*KEYS, *OBJECTS, *(key for home in cast.computers for key in self._backups.folder(home).keys)}
         with cast.busy(how.home):
             await self._backups.garble(how, chance)
             with book.rewriting(), book.removing(how.home, sorted(keys), of=cast.computers):
@@ -105,6 +105,11 @@ class Thief:
         spared = (one for one in past.friends if one not in hit and cast.answers(one, since=begun - HEARD_SECONDS))
         return cast.oracle.look(past.friends[one] for one in spared)
 
+    def _is_same_folder(self, one: VersionEntry, other: VersionEntry) -> bool:
+        """Whether two entries give a folder the same time and permissions; in different packs, their caps differ."""
+        root, are_folders = self._cast.oracle.root, one.is_folder_metadata and other.is_folder_metadata
+        return are_folders and (one.mtime_ns, root(one).mode) == (other.mtime_ns, root(other).mode)
+
     def _check(self, home: str, past: _Past, then: Look, outcome: object) -> None:
         """Check that a computer has all of `then` again; from now on, what it restored must stay."""
         cast, book = self._cast, self._book
@@ -112,6 +117,8 @@ class Thief:
         for key, view in then.views.items():
             still, there = past.all.view(key), {one.cap: one for one in today.view(key).readable if today.has(one)}
             for version in (one for one in view.readable if one in still.readable and then.has(one)):
+                if any(self._is_same_folder(version, one) for one in there.values()):
+                    continue
                 if (back := there.get(version.cap)) is None:
                     violated(Invariant.THEFT_UNDONE, f"{home} lacks a version of {key}: {outcome!r}")
                 if version == view.current == still.current and _cap(today.view(key).current) != version.cap:

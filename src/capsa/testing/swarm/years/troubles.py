@@ -140,6 +140,8 @@ class Troubles:
     async def wipe(self, how: Command, chance: random.Random) -> bool:
         """Start a friend's node with an empty store."""
         cast, home = self._cast, how.home
+        if home in cast.platters.buckets:
+            return False
         await cast.cut_power(home)
         if cast.host(home).running or home in cast.lost:
             return False

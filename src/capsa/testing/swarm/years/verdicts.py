@@ -5,17 +5,20 @@ A verdict cannot know everything, and these are excused:
 - what changes while it is being asked;
 - a file that another computer has removed;
 - a disk or a store that was lost a moment ago. It counts as it was until both computers were on for `_NOTICED_SECONDS`,
-  but never for a computer that came later, or that knows it to be revoked.
+  but never for a computer that came later, or that knows it to be revoked;
+- rot, and what an old disk image has missed, until the computer has run `verify --deep`.
 """
 
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from typing import Final
 
 from capsa.api.drill.run import drill
 from capsa.api.health.verdict import Health, ask_health
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Drill, Outcome
 from capsa.core.health.files import Safety
@@ -23,7 +26,7 @@ from capsa.core.peers.failure_detector import Settings
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
-from capsa.testing.swarm.years.oracle import Knowledge, Look
+from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
 from capsa.testing.swarm.years.plans import Seen
 
 _NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) + 2 * QUICK.tick
@@ -45,12 +48,17 @@ class Verdicts:
         cast, begun = self._cast, now()
 
         async def work(connection: HomeConnection) -> Health:
-            listed, others = self.listed(home).files, self.others(home)
+            listed, others = self.listed(home), self.others(home)
             health = await ask_health(connection)
-            if health.safety is Safety.SAFE:
+            if health.safety is Safety.SAFE and not self._book.forks:
                 cast.reached.note(Seen.GREEN_LOCKED if locked else Seen.GREEN)
-                still = self.listed(home).files
-                self._check(home, [one for one in listed if one in still], [*others, *self.others(home)], begun, health)
+                still, others = self.listed(home), [*others, *self.others(home)]
+                self._check(home, [one for one in listed.files if one in still.files], others, begun, health)
+                if uncopied := self._uncopied(listed, still, [*others, *self.unnoticed(home, begun)]):
+                    for one in await list_snapshots(replace(connection, opened=cast.keys)):
+                        if one.id in uncopied and not one.damaged:
+                            found = f"{home} says {health.sentence!r}, but the others lack snapshot {one.id[:8]}"
+                            violated(Invariant.GREEN_RESTORES, found)
             return health
 
         health = await cast.command(Command(home, locked=locked), work)
@@ -89,12 +97,19 @@ class Verdicts:
     def unnoticed(self, home: str, at: float) -> list[Knowledge]:
         """Return what was lost so shortly before some time that a computer need not know of it."""
         cast = self._cast
-        return [
+        return self._book.unverified(home) + [
             loss.had
             for loss in self._book.losses
             if self._counts(home, loss.home) and cast.born[home] <= loss.at
             if at < max(loss.at, cast.changed[home], cast.changed[loss.home]) + _NOTICED_SECONDS
         ]
+
+    def _uncopied(self, before: Look, after: Look, others: list[Knowledge]) -> set[str]:
+        """Return the ids of the snapshots in both catalogs that the others lack, and that no computer has forgotten."""
+        cast = self._cast
+        look = cast.oracle.look(others)
+        lacking = [one for one in before.snapshots() if not look.has_snapshot(one) and one in after.snapshots()]
+        return {id_of(one) for one in lacking if one in cast.look(cast.homes).snapshots()}
 
     def _counts(self, home: str, other: str) -> bool:
         return other != home and not self._cast.knows_revoked(home, other)

@@ -1,0 +1,80 @@
+"""After a life has ended well, the owner removes everything, and the holders must become nearly empty."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final
+
+from capsa.api.copies.reconciliation import repair_copies
+from capsa.api.files.remove import Removal
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.errors import CapsaError
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import Cast, Command
+from capsa.testing.swarm.years.conditions import Conditions
+from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.restores import Restores
+
+_METADATA_SIZE_MAX: Final = 8000
+"""Bytes that a holder may keep for each computer besides its newest catalog, such as the settings of backups."""
+_PACK_SIZE_MIN: Final = 16 * 1024
+_EXPIRIES_MAX: Final = 5
+
+
+class Clearance:
+    """Removes all files, then all snapshots."""
+
+    def __init__(self, cast: Cast, book: Book, conditions: Conditions, restores: Restores) -> None:
+        self._cast = cast
+        self._book = book
+        self._conditions = conditions
+        self._restores = restores
+
+    async def check(self, chance: random.Random) -> None:
+        """Raise a `ViolationError` if snapshots do not outlive the files, or if data outlives both."""
+        cast, book, home = self._cast, self._book, self._cast.living[-1]
+        with book.removing(home, book.ledger.keys, of=cast.computers):
+            await self._run(home, _remove_files)
+        await self._conditions.expire_bins(days=31)
+        await self._restores.restore_all(Command(home), chance)
+        book.check()
+        await self._run(home, _forget_all)
+        # Only `--release-unneeded` frees the claims of revoked computers; else two repairs a week apart must suffice.
+        at_once = cast.computers != cast.living or chance.random() < 0.5
+        for expiry in range(_EXPIRIES_MAX):
+            for one in cast.living if expiry < 2 else ():
+                await self._run(one, partial(repair_copies, release_unneeded=at_once))
+            await self._conditions.expire_bins(days=31)
+            if not (left := self._left()):
+                cast.reached.note(Seen.EMPTIED)
+                return
+        violated(Invariant.SPACE_RETURNS, f"after two repairs{' with --release-unneeded' * at_once}, {left}")
+
+    async def _run(self, home: str, work: Callable[[HomeConnection], Awaitable[object]]) -> None:
+        outcome = await self._cast.command(Command(home), work)
+        if outcome is None or isinstance(outcome, CapsaError):
+            violated(Invariant.SPACE_RETURNS, f"{home} cannot remove everything: {outcome!r}")
+
+    def _left(self) -> str:
+        """Describe a holder that is not nearly empty, if there is one. The catalog stays: it has the tombstones."""
+        cast = self._cast
+        catalog = cast.look(cast.members).catalog_pages()
+        for home in cast.members:
+            sizes = sorted(len(cast.platters.payloads[block]) for block in cast.knowledge(home).blocks - catalog)
+            if sum(sizes) > _METADATA_SIZE_MAX * len(cast.computers) or max(sizes, default=0) >= _PACK_SIZE_MIN:
+                return f"{home} keeps {sum(sizes)} bytes in {len(sizes)} blocks, the largest of {sizes[-1]}"
+        return ""
+
+
+async def _remove_files(connection: HomeConnection) -> object:
+    return [one async for one in Removal(["."], version=None, recursive=True).run(connection)]
+
+
+async def _forget_all(connection: HomeConnection) -> object:
+    ids = [one.id for one in await list_snapshots(connection)]
+    return ids and await forget_snapshots(connection, SnapshotChoice(ids))

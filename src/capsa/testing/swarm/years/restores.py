@@ -1,0 +1,115 @@
+"""Restore the snapshots that the owner is shown, and compare them with what was backed up.
+
+These checks look at no disk: they know the owner's folders, and the results of commands. Damage that no command could
+have noticed is not held against a listing or a status, so after a loss the owner first runs `verify --deep`.
+"""
+
+from __future__ import annotations
+
+import random
+import shutil
+
+from capsa.api.backup.restore import RestoreArguments, restore_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.listing import Snapshot, list_snapshots
+from capsa.api.snapshots.point_in_time import look_back
+from capsa.core.health.files import Safety
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import Cast, Command, desk_of
+from capsa.testing.swarm.years.conditions import Conditions
+from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.upkeep import Upkeep
+from capsa.testing.swarm.years.verdicts import Verdicts
+
+
+class Restores:
+    """Checks that listed snapshots restore. Each act returns whether it restored any."""
+
+    def __init__(
+        self, cast: Cast, book: Book, conditions: Conditions, upkeep: Upkeep, troubles: Troubles, verdicts: Verdicts
+    ) -> None:
+        self._cast = cast
+        self._book = book
+        self._conditions = conditions
+        self._upkeep = upkeep
+        self._troubles = troubles
+        self._verdicts = verdicts
+
+    async def restore_all(self, how: Command, chance: random.Random) -> bool:
+        """Check that, with all members online, every snapshot that is not reported as damaged restores exactly."""
+        if not await self._prepare(how, chance):
+            return False
+        snapshots = await self._undamaged(how.home)
+        for snapshot in snapshots:
+            await self.check(how.home, snapshot, Invariant.SNAPSHOTS_RESTORE)
+        return bool(snapshots)
+
+    async def restore_elsewhere(self, how: Command, chance: random.Random) -> bool:
+        """If a computer's status is green, lose it, and check that a new one restores the snapshots that it listed."""
+        if not await self._prepare(how, chance):
+            return False
+        snapshots, health = await self._undamaged(how.home), await self._verdicts.ask(how.home, locked=False)
+        if health is None or health.safety is not Safety.SAFE:
+            return False
+        await self._troubles.lose(how, chance)
+        if (new := await self._troubles.recover(desk_of(how.home))) is None:
+            violated(Invariant.GREEN_RESTORES, f"{how.home} said {health.sentence!r}, but no new computer can recover")
+        for snapshot in snapshots:
+            await self.check(new, snapshot, Invariant.GREEN_RESTORES)
+            self._cast.reached.note(Seen.RESTORED_ELSEWHERE)
+        return bool(snapshots)
+
+    async def _prepare(self, how: Command, chance: random.Random) -> bool:
+        """Give a computer the chance to know all damage; return False if it still waits for a lost computer."""
+        await self._conditions.reunite(how, chance)
+        if not self._cast.is_complete(how.home):
+            return False
+        await self._upkeep.notice_losses(how.home)
+        return True
+
+    async def _undamaged(self, home: str) -> list[Snapshot]:
+        cast = self._cast
+        listed = await cast.command(Command(home), list_snapshots)
+        if not isinstance(listed, list):
+            violated(Invariant.SNAPSHOTS_RESTORE, f"{home} cannot list its snapshots: {listed!r}")
+        if any(one.damaged for one in listed):
+            cast.reached.note(Seen.DAMAGE_REPORTED)
+        return [one for one in listed if not one.damaged]
+
+    async def check(self, home: str, snapshot: Snapshot, invariant: Invariant) -> None:
+        """Restore a snapshot into an empty folder; raise a `ViolationError` unless it is exactly what was backed up.
+
+        If no backup reported this snapshot, its files must have been stored once, and be the same in each restore.
+        """
+        cast, book, target = self._cast, self._book, self._cast.scratch / "restored"
+        name = f"snapshot {snapshot.id[:8]} of {snapshot.prefix!r}"
+
+        async def work(connection: HomeConnection) -> str:
+            for folder in await _top_folders(connection, snapshot):
+                done = await restore_folder(connection, folder, target, RestoreArguments(at=snapshot))
+                if done.failed:
+                    return f"{done.failed} files failed: {done.failure}"
+            return ""
+
+        target.mkdir()
+        if (failure := await cast.command(Command(home), work)) != "":
+            violated(invariant, f"{home} cannot restore {name}: {failure!r}")
+        found = {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
+        shutil.rmtree(target)
+        expected = book.backed_up.setdefault(snapshot.id, found)
+        for key in sorted(found.keys() | expected.keys()):
+            if found.get(key) != expected.get(key):
+                fault = "is missing" if key not in found else "differs" if key in expected else "is extra"
+                violated(invariant, f"{home} restored {name}, but {key} {fault}")
+            book.ledger.check_read(key, found[key], 0.0, home)
+        cast.reached.note(Seen.RESTORED)
+
+
+async def _top_folders(connection: HomeConnection, snapshot: Snapshot) -> list[str]:
+    """Return the folders of a snapshot: `restore` takes one at a time."""
+    if snapshot.prefix:
+        return [snapshot.prefix] if snapshot.files else []
+    contents = await (await look_back(connection, snapshot, "")).shown()
+    return sorted({view.key.partition("/")[0] async for view in contents.scan("")})

@@ -1,0 +1,54 @@
+"""What keep rules may forget: any snapshot of their folder, except the last run and the last one that has copies."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.listing import Snapshot, list_snapshots
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import Cast
+from capsa.testing.swarm.years.oracle import id_of
+from capsa.testing.swarm.years.plans import Seen
+
+
+class Retention:
+    """Watches the commands that apply keep rules."""
+
+    def __init__(self, cast: Cast, book: Book) -> None:
+        self._cast = cast
+        self._book = book
+
+    @asynccontextmanager
+    async def applying(self, connection: HomeConnection, home: str, folder: str) -> AsyncIterator[None]:
+        """Allow keep rules to forget snapshots of a folder; if no other command runs, check which ones they forgot."""
+        cast, book = self._cast, self._book
+        book.ruled.add(folder)
+        if cast.is_concurrent or cast.plan.one_folder or book.forks:
+            yield
+            return
+        before, copied = await _listed(connection, folder), self._copied(home)
+        yield
+        after = await _listed(connection, folder)
+        if not (gone := before.keys() - after.keys()):
+            return
+        cast.reached.note(Seen.RULE_FORGOT)
+        if (last := book.last_run.get(home, "")) in gone - book.forgotten and after.keys() <= before.keys():
+            violated(Invariant.SNAPSHOTS_KEPT, f"a rule at {home} forgot {last[:8]}, the last run")
+        if any(one.complete for one in after.values()) or self._copied(home) & after.keys():
+            return
+        for name in sorted(gone & copied - book.forgotten):
+            if before[name].complete:
+                violated(Invariant.SNAPSHOTS_KEPT, f"a rule at {home} forgot {name[:8]}, the last snapshot with copies")
+
+    def _copied(self, home: str) -> set[str]:
+        """Return the ids of the snapshots that the other computers alone have whole."""
+        cast = self._cast
+        others = cast.look(one for one in cast.members if one != home)
+        return {id_of(one) for one in cast.look(cast.members).snapshots() if others.has_snapshot(one)}
+
+
+async def _listed(connection: HomeConnection, folder: str) -> dict[str, Snapshot]:
+    return {one.id: one for one in await list_snapshots(connection) if one.prefix == folder}

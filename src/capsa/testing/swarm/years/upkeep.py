@@ -1,0 +1,57 @@
+"""The owner's commands that look after stored data. Each act returns whether it took effect."""
+
+from __future__ import annotations
+
+import random
+from functools import partial
+
+from capsa.api.copies.compaction import Compaction, compact
+from capsa.api.copies.reconciliation import repair_copies
+from capsa.api.copies.verification import CopyReport, verify_copies
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.choices import set_copies
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import Cast, Command, now
+
+
+class Upkeep:
+    """Verifies, repairs and compacts, and changes the number of copies."""
+
+    def __init__(self, cast: Cast, book: Book) -> None:
+        self._cast = cast
+        self._book = book
+
+    async def notice_losses(self, home: str) -> None:
+        """Run `verify --deep` if data was lost that a computer had no chance to notice. All members must be online."""
+        cast, book, begun = self._cast, self._book, now()
+        if book.is_verified(home):
+            return
+        report = await cast.command(Command(home), partial(verify_copies, deep=True))
+        if isinstance(report, CopyReport):
+            book.note_verified(home, begun)
+        elif cast.is_complete(home):
+            violated(Invariant.LOSS_TOLD, f"{home} cannot verify: {report!r}")
+
+    async def repair(self, how: Command, chance: random.Random) -> bool:
+        """Run `repair`."""
+        return isinstance(await self._cast.command(how, repair_copies), CopyReport)
+
+    async def compact(self, how: Command, chance: random.Random) -> bool:
+        """Run `compact`, with or without `--all`; it takes effect if a pack is rewritten."""
+        done = await self._cast.command(how, partial(compact, puts=chance.random() < 0.5))
+        return isinstance(done, Compaction) and done.rewritten > 0
+
+    async def change_copies(self, how: Command, chance: random.Random) -> bool:
+        """Run `copies 2` where one copy is wanted, else `copies 1`."""
+        cast = self._cast
+
+        async def work(connection: HomeConnection) -> bool:
+            before = connection.facts.copies
+            after = (await set_copies(connection, 2 if before == 1 else 1)).copies
+            cast.copies.add(after)
+            if after < before:
+                self._book.lower_copies(after + 1)
+            return True
+
+        return await cast.command(Command(how.home), work) is True
