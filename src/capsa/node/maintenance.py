@@ -36,11 +36,11 @@ class Maintenance:
         wanted = replication.offloader.without_unneeded
         self._repairer = repairer = BlockRepairer(context, replication.fetcher, wanted)
         self.scrubber = Scrubber(context, found=repairer.wake)
-        self._refiller = Refiller(context, peers, replication, self.limits)
+        self.refiller = Refiller(context, peers, replication, self.limits)
 
     async def run(self) -> None:
         """Maintain the store until cancelled."""
-        jobs = (self.collector, self.scrubber, self._repairer, self._refiller)
+        jobs = (self.collector, self.scrubber, self._repairer, self.refiller)
         running = [*(job.run() for job in jobs), self._tell_of_losses()]
         if (bucket := self._bucket) is not None:
             running.append(follow_outages(lambda: bucket.outage, self._peers.pool))

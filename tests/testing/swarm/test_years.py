@@ -6,9 +6,9 @@ import stat
 from unittest import mock
 
 import pytest
-from capsa.client.needs import renewal
 
 from capsa.client.gets.target_tree import TargetTree
+from capsa.client.needs import renewal
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS

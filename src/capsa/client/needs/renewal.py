@@ -22,7 +22,7 @@ from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.bin.rewind import find_released
 from capsa.client.copies.counts import is_own
-from capsa.client.copies.replication import ask_replication, ask_summary, do_all_answer
+from capsa.client.copies.replication import ask_replication, ask_summary
 from capsa.client.copies.verification import find_holdings
 from capsa.client.files.blocks import blocks_of, unless_unreadable
 from capsa.client.link import HomeLink
@@ -65,13 +65,14 @@ class Renewal:
         """Renew what can be renewed now, and return the number of such claims. The rest is left to a later pass."""
         await ask_summary(self._link)  # the node asks the members for the claims of the owner's other computers
         needed = await NeededData.open(self._link, await self._files.catalog.contents())
-        released, in_snapshots, all_answer = list[VersionEntry](), list[Need](), await do_all_answer(self._link)
+        released, in_snapshots = list[VersionEntry](), list[Need]()
         async for graded in Grading(needed).grade(self._learning_releases(needed.everything())):
             for need, replication in (pair for pair in graded if pair[1].grade >= Grade.UNKNOWN):
                 has_ended = replication.released or need.claim == UNCLAIMED
-                is_lost = replication.grade is Grade.LOST or (all_answer and not replication.claimed)
-                is_foreign = not replication.claimed or need.device != self._owner.device
-                if not has_ended and (not is_lost or (is_foreign and await self._sign_again(need))):
+                if not has_ended and replication.grade is Grade.UNKNOWN:
+                    continue  # a member that was not asked yet may have it
+                is_uncounted = not replication.claimed or need.device != self._owner.device
+                if not has_ended and is_uncounted and await self._sign_again(need):
                     continue
                 if need.snapshots:
                     in_snapshots.append(need)
@@ -93,15 +94,16 @@ class Renewal:
 
     async def _sign_again(self, need: Need) -> bool:
         """Sign a lost claim again if all its blocks can be had; return whether it is signed."""
-        link, owner, shape, entry = self._link, self._owner, self._files.shape, need.entry
+        link, owner, shape = self._link, self._owner, self._files.shape
         if need.claim in self._signed:  # snapshots share claims
             return True
         with if_possible():
-            is_wanted_here, number = need.device == owner.device and not need.snapshots, 0
-            if not isinstance(entry, VersionEntry):
-                await link.fetch(entry.id, keep=True)
-            elif is_wanted_here := is_wanted_here or not (await find_holdings(link, entry, shape=shape)).least:
-                await _take_back(link, entry, shape)
+            is_wanted_here, number = need.version is None or need.device == owner.device, 0
+            if need.version is None:
+                await link.fetch(need.block, keep=True)
+            elif is_wanted_here or not (await find_holdings(link, need.version, shape=shape)).least:
+                await _take_back(link, need.version, shape)
+                is_wanted_here = True
             async for item in _items(link, need, owner.copies, shape):
                 part = make_part(owner.keys.signing, owner.network, owner.device, number, [item])
                 await link.ask(Adopt(part.signed, () if is_wanted_here else (0,), listed=not need.snapshots), Committed)

@@ -47,6 +47,8 @@ class GradeHandlers(Component):
         self._copies = self._state.copies
         self._members = peers.members
         self._liveness = peers.liveness
+        self._links = peers.links
+        self._refiller = maintenance.refiller
         self._census = replication.census
         self._auditor = replication.auditor
         self._damage = replication.damage
@@ -120,8 +122,8 @@ class GradeHandlers(Component):
 
     async def _is_sure(self) -> bool:
         """Whether a claim that the node does not know is on no computer."""
-        all_heard = self._census.heard.keys() >= set(self._members.others())
-        return all_heard and not await self._on_disk(self._state.value, REFILLING)
+        asked = self._census.confirming() if self._census.other_heads() else set(self._links.within_reach())
+        return asked >= set(self._members.others()) and not await self._refiller.is_pending()
 
     async def _grade(self, session: Session, message: g.GradeClaims, payload: memoryview) -> Answer:
         claims = message.claims
@@ -162,7 +164,7 @@ class GradeHandlers(Component):
     async def _reconsider(self, lost: Sequence[bytes], offloaded: Mapping[ClaimId, Redundancy]) -> dict[bytes, Grade]:
         """Return better grades for those claims without copies whose blocks other claims keep, or may keep."""
         members, found = set(self._members.others()), dict[bytes, Grade]()
-        if not members.issubset(self._liveness.present()):  # a snapshot may show the files of another computer
+        if not members.issubset(self._links.within_reach()):  # a snapshot may show the files of another computer
             batches = await self._on_disk(self._state.offloaded.batches)
             adopted = {
                 claim for claim, wanted in offloaded.items() if not wanted.shed and claim[:BATCH_SIZE] in batches

@@ -121,6 +121,10 @@ class Census(Component):
             await wait_at_most(self._timing.hedge, self._idle)
         return self._is_recent()
 
+    def confirming(self) -> set[NodeId]:
+        """Return the nodes that have listed their claims since the other computers' heads last changed."""
+        return set(self.heard) if self._heads == self.other_heads() else set()
+
     def _is_recent(self) -> bool:
         return self._heads == self.other_heads() and loop_time() < self._looked_at + 2 * self._timing.confirm
 

@@ -77,6 +77,13 @@ class Refiller(Component):
         """
         await self._worker.run(at_once=True)
 
+    async def is_pending(self) -> bool:
+        """Whether members may have claims of this home that it has not fetched yet."""
+        if await self._on_disk(self._state.value, REFILLING) or await self._new_foreign_heads():
+            return True
+        left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
+        return self._config.serving and any(map(left_out.count, self._there() - self._asked))
+
     async def _refill_if_due(self) -> None:
         self._worker.pause = self._timing.replicate  # should this fail
         await self._look_over()
