@@ -38,6 +38,7 @@ from capsa.core.ids import block_id
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import NotFoundError, UnreachableError
+from capsa.node.copies.releases import PendingReleases
 from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_previews import Friends
@@ -242,6 +243,59 @@ def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies)
             assert "the last one that has copies always stays" in advice and "The space returns after" in advice
 
         await net.check_restores()
+
+
+def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(among):
+    @among(capacity=300_000)
+    async def story(net):
+        async def sizes(home):
+            return [one.size for one in (await (await home.contents()).look_up("docs/thesis")).versions]
+
+        net.write(thesis=20_000)
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), may_snapshot=False))
+        net.write(film=800_000)
+        await net.back_up(forget=LAST)
+        net.write(thesis=800_000)
+        assert (await net.back_up(forget=LAST)).forgotten == 1
+        await net.at("ann", repair_copies)
+        assert await net.at("ann", sizes) == [800_000, 20_000]
+        await net.switch_off("ben")
+        net.circle.change("ben", capacity=10**8)
+        await net.switch_on("ben")
+        await net.at("ann", repair_copies)
+        assert await net.at("ann", sizes) == [800_000]
+
+
+@pytest.mark.full
+def test_a_damaged_snapshot_with_copies_does_not_give_way_to_one_without(among):
+    @among(capacity=300_000)
+    async def story(net):
+        net.write(thesis=20_000)
+        await net.back_up(forget=LAST)
+        net.write(junk=20_000)
+        copied = (await net.back_up(forget=LAST)).snapshot.id
+        await net.rot((await net.version("junk")).root)
+        await net.at("ann", verify_copies, deep=True)
+        (net.docs / "junk").unlink()
+        net.write(thesis=800_000)
+        await net.back_up(forget=LAST)
+        assert await net.damaged() == [copied]
+
+
+def test_a_backup_between_two_tries_of_a_restore_takes_nothing_from_it(among):
+    @among()
+    async def story(net):
+        net.write(note=3000, film=200_000)
+        first = (await net.back_up(local_copy="no")).snapshot.id
+        await net.switch_off("ben")
+        (net.docs / "film").unlink()
+        with pytest.raises(UnreachableError, match="waiting for"):
+            await net.at("ann", restore_folder, "docs", None, {})
+        await net.switch_on("ben")
+        assert not (await net.back_up(local_copy="no", forget=LAST)).forgotten
+        await net.at("ann", restore_folder, "docs", None, {})
+        assert _read(net.docs) == net.shown[first]
+        assert (await net.back_up(local_copy="no", forget=LAST)).forgotten == 2
 
 
 def test_the_last_run_is_kept_though_its_clock_was_behind(among):
@@ -471,3 +525,33 @@ def test_a_replaced_claim_goes_at_once_though_the_goal_is_never_reached(among):
         assert (await net.at("ann", compact)).rewritten
         assert await net.held_by_ben() < 120_000
         await net.check_restores()
+
+
+@pytest.mark.full
+def test_a_weekly_pass_that_met_no_member_is_repeated_at_another_time(among):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        await net.leave_claim(200_000)
+        for _ in range(2):
+            await net.switch_off("ben")
+            net.pass_days(7)
+            await net.at("ann", reconcile_if_due)
+            await net.switch_on("ben")
+            assert await net.held_by_ben() > 200_000
+            net.pass_days(2)
+            await net.at("ann", reconcile_if_due)
+        assert await net.held_by_ben() < 200_000
+
+
+@pytest.mark.full
+def test_a_holder_fetches_the_releases_that_it_missed(among, monkeypatch):
+    @among()
+    async def story(net):
+        await net.put("ann", "film", 200_000)
+        monkeypatch.setattr(PendingReleases, "_hand_to", lambda *_: asyncio.sleep(0))
+        await net.remove("ann", "film")
+        assert await net.held_by_ben() > 200_000
+        await net.at("ann", repair_copies)
+        assert await net.held_by_ben() < 200_000

@@ -16,7 +16,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.packs.compactor import Compactor
 from capsa.client.packs.survey import Rules, Survey
 from capsa.client.puts.jobs import PutOptions, ignore_progress
-from capsa.client.snapshots.forget import find_shown_only_by, remove_superseded
+from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by
 from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.view import KeyView
@@ -171,7 +171,8 @@ def test_forgetting_removes_older_versions_although_snapshots_did_not_follow_the
         await client.put({"file": DATA[::-1]}, BACKUP)
         second = await snapshots(client).make()
         staying = await NeededData.open(client.link, await client.files.catalog.contents(), [second])
-        await remove_superseded(client.files.recorder, await find_shown_only_by([first], staying), staying)
+        earlier = EarlierVersions(client.files.recorder, None, staying)
+        await earlier.remove(await find_shown_only_by([first], staying), by_rules=True)
         assert [await client.get(one.cap) for one in (await view(client)).versions] == [DATA[::-1]]
 
     alone(work)

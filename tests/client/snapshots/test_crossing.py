@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.forget import find_shown_only_by
+from capsa.client.snapshots.earlier_versions import find_shown_only_by
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.maker import Claimer, ClaimRequest, ClaimResult
 from capsa.client.snapshots.recorder import SnapshotFiles

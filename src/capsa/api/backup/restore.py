@@ -37,6 +37,7 @@ from capsa.api.results import FailedFile, StoredFile
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.snapshots.point_in_time import When, look_back
+from capsa.api.snapshots.restores import WaitingRestore, note_waiting, read_waiting, restore_name
 from capsa.client.files.disk_paths import name_of, part_of, status_of
 from capsa.client.gets.attributes import AttributeRules, Outfit
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
@@ -152,6 +153,9 @@ async def restore_folder(
             if visits.blocks.rounds:
                 await lock()
             await writer.write(found, began_ns, visits.blocks, progress)
+            now, waits = connection.clock.now(), snapshot if visits.blocks.postponed else None
+            waiting = WaitingRestore(waits.id, (await connection.contents()).lamport, now) if waits else None
+            note_waiting(root, restore_name(key, path), waiting, now)
             await locks.aclose()  # the wait for a holder may take days, in which backups must go on
 
         await lock()
@@ -185,6 +189,11 @@ async def _plan(
     snapshots, root = await find_snapshots(connection), connection.home.root
     key, typed = await _find_key(connection, what, snapshots)
     showing = [one for one in snapshots if shows(one, key)]
+    path = _find_origin(root, key, typed, showing) if target is None else Path(target) / name_of(last_part(key))
+    waiting = read_waiting(root, connection.clock.now()).get(restore_name(key, path))
+    if waiting and options.get("at") is None and find_place(root, path):  # later backups show it half restored
+        here = connection.home.node
+        showing = [one for one in showing if not (one.maker == here and one.run and one.run.lamport >= waiting.lamport)]
     then, snapshot, newer = await _look_back(connection, key, options.get("at"), showing)
     if options.get("wait") and snapshot and newer and await _may_be_offline(connection, key, newer):
         then, snapshot, newer = with_fields(connection, view=open_snapshot(connection.link, newer)), newer, None
@@ -193,7 +202,6 @@ async def _plan(
             f"It is not known what was left out when {key} was stored, so nothing is deleted.",
             "Leave out --delete, or choose a snapshot that 'capsa backup' made with --at.",
         )
-    path = _find_origin(root, key, typed, showing) if target is None else Path(target) / name_of(last_part(key))
     done = RestoreSummary(key, str(path.absolute()), Snapshot.of(snapshot) if snapshot else None, covered=then.covered)
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
     done.newer = Snapshot.of(newer) if newer else None

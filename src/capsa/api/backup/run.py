@@ -40,8 +40,10 @@ from capsa.client.batches import abatched
 from capsa.client.copies.replication import glance_at_summary
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
+from capsa.core.copies.grades import Grade
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
@@ -173,6 +175,8 @@ class _Run:
         self._is_unshown = self._has_shown = False
         """Whether a deleted file is missing from every snapshot; whether a snapshot was made for such files."""
         self._suspects_loss = self._deletions_wait = False
+        self._has_old_damage = False
+        """Whether only earlier snapshots are damaged, which a run can repair only if it stores their content again."""
 
     async def run(self) -> BackupSummary:
         order, rule, done = self._order, self._rule, self._done
@@ -181,10 +185,10 @@ class _Run:
             return done
         snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder)
         rest = None if order.dry_run else await Rest.look(self._connection, rule, self._all)
-        if not order.dry_run and (await glance_at_summary(self._connection.link)).suspects_loss:
-            await count_needed(self._connection)  # so that lost files are read again
-            self._suspects_loss = (await glance_at_summary(self._connection.link)).suspects_loss
-        if rest is not None and not self._suspects_loss and await self._repeat(snapshot, rest):
+        if not order.dry_run:
+            await self._look_for_losses(snapshot.before)
+        may_repair = self._suspects_loss or (self._has_old_damage and order.by_hand)
+        if rest is not None and not may_repair and await self._repeat(snapshot, rest):
             await self._tidy(snapshot, rest)
             return done
         if order.meant:
@@ -201,6 +205,24 @@ class _Run:
                 raise
             done.left_undone = error.message  # all files are stored: the rest is left to a later run
         return done
+
+    async def _look_for_losses(self, last: StoredSnapshot | None) -> None:
+        """Find out whether this run may have something to repair; if so, lost files are read again."""
+        summary = await glance_at_summary(self._connection.link)
+        if summary.suspects_loss and summary.current is None:
+            await count_needed(self._connection)
+            summary = await glance_at_summary(self._connection.link)
+        count = summary.current
+        if (
+            count
+            and count.damaged
+            and not count.of(Grade.UNKNOWN, Grade.LOST)
+            and last
+            and last.id not in count.damaged
+        ):
+            self._has_old_damage = True
+        else:
+            self._suspects_loss = summary.suspects_loss
 
     async def _repeat(self, snapshot: RunSnapshot, rest: Rest) -> bool:
         """Do all that a run does over a folder in which nothing has changed; return whether this is one."""
@@ -294,8 +316,8 @@ class _Run:
             await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()
-        if self._suspects_loss:  # first, since the new snapshot builds on the last one
-            await renew_claims(connection)
+        if self._suspects_loss or (self._has_old_damage and (done.stored or order.by_hand)):
+            await renew_claims(connection)  # first, since the new snapshot builds on the last one
         if rule.mirror and tally.unshown:
             await self._follow_deletions(self._show_all)
         is_same = snapshot.is_as_before(tally, partial=bool(failed)) and not (self._suspects_loss and done.stored)

@@ -13,17 +13,22 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.replication import ask_summary
+from capsa.client.copies.replication import ask_summary, do_all_answer, glance_at_summary
 from capsa.client.needs.count import count_files
 from capsa.client.needs.renewal import Renewal, if_possible
 from capsa.client.needs.unneeded import ClaimSweeper, Swept
+from capsa.client.needs.walk import NeededData
 from capsa.client.packs.conflicts import resolve_conflicts
+from capsa.client.snapshots.earlier_versions import EarlierVersions
 from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
+from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.files.names import as_key
 from capsa.errors import IncompleteError, UnknownKindError, UsageError
 
 INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
+_AGAIN_SECONDS: Final = 29 * 3600
+"""The pause after a pass that missed members: the next one meets them at another time of day."""
 _log = logging.getLogger(__name__)
 
 
@@ -56,11 +61,15 @@ async def reconcile_if_due(connection: HomeConnection) -> None:
     if not is_reconciliation_due(root, now):
         return
     is_new_home = last_reconciled(root) is None and len(await find_snapshots(connection)) <= 1
-    note_reconciled(root, now)  # first: an attempt that fails must not be repeated every hour
     if not is_new_home:
+        note_reconciled(root, now - WEEK_SECONDS + _AGAIN_SECONDS)  # in case this attempt fails
         await renew_claims(connection)
-        await release_claims(connection)
+        swept = await release_claims(connection)
         await count_needed(connection)
+        is_left = swept.unexplained or (await glance_at_summary(connection.link)).suspects_loss
+        if swept.hindered or (is_left and not await do_all_answer(connection.link)):
+            return
+    note_reconciled(root, now)
 
 
 async def renew_claims(connection: HomeConnection) -> int:
@@ -85,12 +94,14 @@ async def follow_compactions(connection: HomeConnection) -> list[str]:
 
 async def release_claims(connection: HomeConnection, *, at_once: bool = False) -> Swept:
     """Release the claims that nothing needs, as `ClaimSweeper.run` does. Only `at_once` is a hindrance an error."""
-    files, home, swept = connection.files(), connection.home, Swept()
+    files, home, swept = connection.files(), connection.home, Swept(hindered=True)
     devices = home.node, *(await connection.roster()).revoked_devices(home.owner)
     async with snapshot_service(connection) as snapshots:
         with nullcontext() if at_once else if_possible():
             await snapshots.tidy()
             await files.catalog.release_stale()
+            needed = await NeededData.open(connection.link, await connection.contents())
+            await EarlierVersions(files.recorder, HomeNotes(home.root), needed).remove_postponed()
             await connection.link.ask(RepeatReleases(), Done)
             swept = await ClaimSweeper(files.recorder, HomeNotes(home.root), devices).run(at_once=at_once)
     return swept

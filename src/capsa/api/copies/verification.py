@@ -26,6 +26,7 @@ from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.control.copies import Repairs, RepairsReply
 from capsa.core.control.status import AwayLine
 from capsa.core.copies.grades import Grade, Replication
+from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.names import as_key, nothing_under, prefix_spellings
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.restore_paths import Selection
@@ -76,6 +77,8 @@ class CopyReport(Struct):
     sampled: tuple[AwayLine, ...] = ()
     lacking: dict[str, None] = field(default_factory=dict)
     damaged_snapshots: tuple[Snapshot, ...] = ()
+    unchecked_snapshots: int = 0
+    """Those with a listing that is out of reach. Each counts as a missing block: its files cannot be checked."""
     renewed: int = 0
     released: int = 0
     unexplained: int = 0
@@ -172,9 +175,15 @@ class _Pass:
                 await self._verifier.verify_pages(self._metadata, pages, needed.contents.copies)
         if within is None:
             self._add(self._metadata)
-        damaged = needed.select(self._damaged | needed.pages.lost)
-        if within is not None:  # a lost page may hide other files only
-            damaged = [one for one in damaged if any(map(KeyRanges(within).within, KeyRange.of_folder(one.prefix)))]
+        asked = KeyRanges(within or [KeyRange()])
+        meant = bits_of(
+            place
+            for place, one in enumerate(needed.snapshots)
+            if any(map(asked.within, KeyRange.of_folder(one.prefix)))
+        )
+        damaged = needed.select((self._damaged | needed.pages.lost) & meant)
+        report.unchecked_snapshots = (needed.pages.out_of_reach & meant).bit_count()
+        report.missing += report.unchecked_snapshots
         report.damaged_snapshots = tuple(replace(Snapshot.of(one), damaged=True) for one in damaged)
         report.left = report.missing
         report.away = tuple(self._verifier.away.values())

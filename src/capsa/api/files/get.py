@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from capsa.api.catalog.lookup import find_version
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import is_stored_from_elsewhere
 from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.contents import Contents
@@ -29,7 +28,7 @@ from capsa.client.puts.journal import Journal
 from capsa.client.puts.metadata import is_private
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
-from capsa.core.files.names import Spellings, last_part, nothing_under, spellings
+from capsa.core.files.names import Spellings, nothing_under, spellings
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, RefusedError
@@ -208,13 +207,7 @@ async def get_folder(
         raise nothing_under(selection.key)
 
 
-async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins | None:
-    """Return None for a further copy of a folder that is backed up here: the mirror goes on comparing with that one."""
-    key = order.selection.key
-    if key and is_stored_from_elsewhere(
-        connection.home.root, key, order.target / (order.name or name_of(last_part(key)))
-    ):
-        return None
+async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins:
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = await connection.contents() if connection.view else shown
     return RestoredOrigins(journal, current, order, connection.home.node, connection.workers)

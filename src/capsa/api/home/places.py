@@ -13,7 +13,6 @@ from typing import Final
 from blake3 import blake3
 
 from capsa.client.files.disk_paths import part_of
-from capsa.core.files.names import folders_of
 
 _NOTES: Final = "folders"
 
@@ -66,7 +65,6 @@ def note_place(root: Path, folder: str, key: str) -> None:
     with suppress(OSError):
         (root / _NOTES).mkdir(mode=0o700, exist_ok=True)
         _note_of(root, path).write_bytes(b"" if key == part_of(path.name) else key.encode())
-        _mark_of(root, key).touch()
 
 
 def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | None:
@@ -76,13 +74,6 @@ def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | N
         with suppress(OSError, UnicodeError):
             return folder, _note_of(root, folder).read_text(encoding="utf-8") or part_of(folder.name)
     return None
-
-
-def is_stored_from_elsewhere(root: Path, key: str, path: Path) -> bool:
-    """Whether a key belongs to a noted folder, while a path lies in none."""
-    return find_place(root, path) is None and any(
-        os.path.lexists(_mark_of(root, one)) for one in (key, *folders_of(key))
-    )
 
 
 def key_at(root: Path, text: str) -> str:
@@ -97,7 +88,3 @@ def key_at(root: Path, text: str) -> str:
 
 def _note_of(root: Path, folder: Path) -> Path:
     return root / _NOTES / blake3(os.fsencode(folder)).hexdigest()[:32]
-
-
-def _mark_of(root: Path, key: str) -> Path:
-    return root / _NOTES / f"{blake3(key.encode()).hexdigest()[:32]}.key"

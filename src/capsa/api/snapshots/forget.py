@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.restores import read_waiting
 from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
-from capsa.client.snapshots.forget import NOT_FORGOTTEN, find_shown_only_by, remove_superseded, superseded
+from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by, superseded
+from capsa.client.snapshots.forget import NOT_FORGOTTEN
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
@@ -80,10 +84,16 @@ async def forget_snapshots(
         judged = judge()
         if not all(one.reasons for one in judged):
             judged = judge(copies=await _estimate_copies(connection, chosen))
-    going = [one.snapshot for one in judged if not one.reasons]
+        restoring = {one.snapshot for one in read_waiting(connection.home.root, now).values()}
+        judged = [
+            replace(one, reasons=one.reasons or ("being restored",)) if one.snapshot.id in restoring else one
+            for one in judged
+        ]
+    kept = {one.snapshot.id for one in judged if one.reasons}  # two computers may have rewritten one snapshot
+    going = [one.snapshot for one in judged if one.snapshot.id not in kept]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
     if going and not preview:
-        await _forget(connection, going)
+        await _forget(connection, {one.id for one in going}, by_rules=keep is not None)
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
 
@@ -102,7 +112,8 @@ async def _estimate_copies(connection: HomeConnection, snapshots: Sequence[Store
         return []
     grading = await grade_snapshots(link, await connection.contents(), snapshots)
     recorded = {one.id: 0 if one.record.lacking else COMPLETE for one in snapshots}
-    return [grading.copies()] if grading.is_exact else [grading.copies(), recorded]
+    counted = [grading.copies(), grading.copies(despite_damage=True)]
+    return [*counted] if grading.is_exact else [*counted, recorded]
 
 
 def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
@@ -115,14 +126,16 @@ def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> 
     return list({one.entry.key: one for one in named or found}.values())
 
 
-async def _forget(connection: HomeConnection, going: Sequence[StoredSnapshot]) -> None:
+async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool) -> None:
+    """Look the snapshots up again with the lock: a compaction or a repair may have rewritten them meanwhile."""
     async with snapshot_service(connection) as service:
-        contents, keys = await connection.contents(), {one.entry.key for one in going}
-        staying = [one for one in await read_snapshots(connection.link, contents) if one.entry.key not in keys]
+        contents = await connection.contents()
+        found = await read_snapshots(connection.link, contents, with_unreadable=True)
         contents.check_whole(NOT_FORGOTTEN)
-        needed = await NeededData.open(connection.link, contents, staying)
-        ended = await find_shown_only_by(going, needed)
-        await remove_superseded(connection.files().recorder, ended, needed)  # first: if this ends, a repeat goes on
+        going = [one for one in found if one.id in ids]
+        staying = await NeededData.open(connection.link, contents, [one for one in found if one.id not in ids])
+        earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), staying)
+        await earlier.remove(await find_shown_only_by(going, staying), by_rules=by_rules)  # first: a repeat goes on
         await service.forget(going)
 
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
+from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.grades import Grade, GradeClaims, Grades, GradeSummary, Replication, SummarizeGrades, grade_own
@@ -44,13 +45,18 @@ async def ask_replication(
 async def _estimate(link: HomeLink, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:
     """Return what a running node of an earlier release can tell. Its counts leave out holders that are long absent."""
     reply, found = await link.ask(Copies(tuple(claims)), CopiesReply), []
+    released = (await link.ask(FindReleased(tuple(claims)), ReleasedFound)).indexes if grades else ()
     for place, (durable, wanted) in enumerate(zip(reply.durable, reply.wanted, strict=True)):
         at_home = place not in reply.offloaded
         own = grade_own(CopyStatus(durable, wanted), at_home=at_home) if durable else Grade.UNKNOWN
         grade = grades[place] if grades else own
         goal = wanted - at_home if wanted else int(grade > Grade.ASLEEP)
         is_claimed = wanted > 0 or grade < Grade.UNKNOWN
-        found.append(Replication(grade, max(0, durable - at_home), goal, claimed=is_claimed, exact=False))
+        found.append(
+            Replication(
+                grade, max(0, durable - at_home), goal, claimed=is_claimed, exact=False, released=place in released
+            )
+        )
     return found
 
 

@@ -18,6 +18,7 @@ from capsa.client.files.disk_paths import part_of
 from capsa.client.gets.restore import Order, Restored, selected
 from capsa.client.puts.journal import Journal, Origin
 from capsa.client.puts.mounts import Mounts
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
@@ -38,11 +39,22 @@ class RestoredOrigins:
         self._waiting: list[tuple[VersionEntry, Path]] = []
 
     async def begin(self) -> None:
-        """Forget where the files were before: else those that an interrupted restore leaves out would seem deleted."""
+        """Forget that the files were here before: else those that an interrupted restore leaves out would seem deleted.
+
+        What is known of other places stays, so that a restore into another folder does not disturb a backup.
+        """
         wanted = (one.key async for one in selected(self._current, self._order.selection) if self._counts(one))
         with suppress(CapsaError):
             async for keys in abatched(wanted, LIST_MAX):
-                await self._journal.forget_origins(keys)
+                files: list[tuple[VersionEntry, Path]] = []
+                for key, view in (await self._current.look_up_all(keys)).items():
+                    with suppress(CapsaError):  # a name that cannot be restored
+                        place = self._order.place(key)
+                        files += [
+                            (one, self._order.target.joinpath(*place.folders, place.name)) for one in view.versions
+                        ]
+                for some in batched(await self._workers.run(Lane.SEAL, self._origins, files), LIST_MAX):
+                    await self._journal.forget_origins(some)
 
     async def add(self, restored: Restored) -> None:
         """Note a file that was restored, or was there already."""
@@ -60,7 +72,7 @@ class RestoredOrigins:
             # A snapshot shows a version under a claim, and so an id, of its own.
             listed = [(now, path) for one, path in restored for now in others.get(one.key, ()) if now.dot == one.dot]
             if listed:
-                await self._journal.note_origins(await self._workers.run(Lane.SEAL, self._origins, listed))
+                await self._journal.note_restored(await self._workers.run(Lane.SEAL, self._origins, listed))
 
     def _counts(self, version: VersionEntry) -> bool:
         return version.dot.device != self._home and not version.is_folder_metadata

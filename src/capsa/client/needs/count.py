@@ -51,11 +51,12 @@ class Grading:
     async def _add(self, graded: Sequence[tuple[Need, Replication]]) -> None:
         link, unclaimed = self._needed.link, list[tuple[VersionEntry, int]]()
         for need, replication in (pair for pair in graded if not pair[1].is_complete):
-            self._short[replication.remote] |= need.snapshots
             self.is_exact &= replication.exact
             if replication.claimed and replication.grade is Grade.LOST:
                 self._damaged |= need.snapshots
-            elif not replication.claimed and need.version is not None:
+                continue
+            self._short[replication.remote] |= need.snapshots
+            if not replication.claimed and need.version is not None:
                 unclaimed.append((need.version, need.snapshots))
         if unclaimed and await do_all_answer(link):  # other claims may still keep their blocks
             home = self._needed.contents.owner.device
@@ -68,12 +69,16 @@ class Grading:
         """Return the snapshots that cannot be restored whole, whichever members are online."""
         return self._needed.select(self._damaged | self._needed.pages.lost)
 
-    def copies(self) -> dict[str, int]:
-        """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`."""
+    def copies(self, *, despite_damage: bool = False) -> dict[str, int]:
+        """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`.
+
+        `despite_damage`, a snapshot with lost files is judged by its other files.
+        """
         found = dict.fromkeys((one.id for one in self._needed.snapshots), COMPLETE)
         for copies, snapshots in sorted(self._short.items(), reverse=True):
             found |= dict.fromkeys((one.id for one in self._needed.select(snapshots)), copies)
-        return found | dict.fromkeys((one.id for one in self.damaged), DAMAGED)
+        damaged = self._needed.select(self._needed.pages.lost) if despite_damage else self.damaged
+        return found | dict.fromkeys((one.id for one in damaged), DAMAGED)
 
 
 async def grade_snapshots(link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot]) -> Grading:

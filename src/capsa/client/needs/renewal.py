@@ -35,6 +35,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import read_attributes, with_packing
+from capsa.core.catalog.view import KeyView
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.control.claims import Adopt, TakeBack, TakenBack
@@ -119,9 +120,9 @@ class Renewal:
         if heard.behind or contents.gaps or contents.awaited or contents.partial:
             return
         views = await contents.look_up_all(version.key for version in versions)
-        listed = {version.claim for view in views.values() for version in view.readable}
-        if wanted := [RestoreRequest(one, one.key) for one in reversed(versions) if one.claim in listed]:
-            self._renewed += sum(one.error is None for one in await self._files.restorer.reinstate(wanted))
+        if wanted := [RestoreRequest(one, one.key) for one in reversed(versions) if _is_listed(views[one.key], one)]:
+            stored = await self._files.restorer.reinstate(wanted, only_if=_is_listed)
+            self._renewed += sum(one.error is None for one in stored)
 
     async def _rewrite_snapshots(self, needed: NeededData, broken: Sequence[Need]) -> None:
         """Rewrite each series of this computer, or of a revoked one, in which that repairs anything."""
@@ -164,6 +165,10 @@ class Renewal:
                     )
                     found[name] = version
         return found
+
+
+def _is_listed(view: KeyView, version: VersionEntry) -> bool:
+    return any(one.claim == version.claim for one in view.readable)
 
 
 def _stand_in(lost: VersionEntry, intact: Mapping[object, VersionEntry]) -> VersionEntry | None:

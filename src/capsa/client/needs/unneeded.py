@@ -48,6 +48,8 @@ class Swept(Struct, frozen=True):
 
     released: int = 0
     unexplained: int = 0
+    hindered: bool = False
+    """Whether the pass could not be finished."""
 
 
 class _Unneeded(Struct):

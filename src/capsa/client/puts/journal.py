@@ -155,6 +155,14 @@ class Journal:
         """Return the keys of those whose versions this home last found at these very places."""
         return await self._recall(origins, self._origin_line)
 
+    async def restored_to(self, origins: Sequence[Origin]) -> set[str]:
+        """Return the keys of those whose versions this home restored to these very places."""
+        return await self._recall(origins, self._restored_line)
+
+    async def note_restored(self, origins: Sequence[Origin]) -> None:
+        """Remember where files were restored to, beside what is known of other places."""
+        await self._remember(origins, self._restored_line)
+
     async def note_origins(self, origins: Sequence[Origin]) -> None:
         """Remember where files were found, in place of what was known of these keys."""
         await self._remember(origins, self._origin_line)
@@ -177,9 +185,11 @@ class Journal:
             await self._link.ask(ForgetFiles(tuple(map(self._folder_name, some))), Done)
         await self._link.ask(ForgetFiles(tuple(self._hash(key.encode()) for key in keys)), Done)
 
-    async def forget_origins(self, keys: Sequence[str]) -> None:
-        """Forget where the files of these keys were found."""
-        await self._link.ask(ForgetFiles(tuple(self._hash(key.encode() + _ORIGIN_MARK) for key in keys)), Done)
+    async def forget_origins(self, origins: Sequence[Origin]) -> None:
+        """Forget that files were found at these places, or restored to them."""
+        found = await self.came_from(origins)
+        await self._link.ask(ForgetFiles(tuple(self._restored_line(one)[0] for one in origins)), Done)
+        await self._link.ask(ForgetFiles(tuple(self._origin_line(one)[0] for one in origins if one.key in found)), Done)
 
     async def forget(self, keys: Sequence[str]) -> None:
         """Forget all that is remembered of the files of these keys."""
@@ -210,6 +220,10 @@ class Journal:
     def _origin_line(self, origin: Origin) -> _Line:
         name = self._hash(origin.key.encode() + _ORIGIN_MARK)
         return name, self._hash(name + f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape"))
+
+    def _restored_line(self, origin: Origin) -> _Line:
+        name, fact = self._origin_line(origin)
+        return self._hash(name + origin.place.encode("utf-8", "surrogateescape")), fact
 
     def _hash(self, data: bytes) -> bytes:
         return blake3(data, key=self._fingerprint_key).digest()

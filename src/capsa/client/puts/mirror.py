@@ -209,7 +209,9 @@ class FolderMirror:
             if isinstance(place := states[view.key], str) and not self._may_be_renamed(view)
         ]
         origins = (Origin(view.key, version_id(one), place) for view, place in missing for one in self._placed(view))
-        found = {key for some in batched(origins, LIST_MAX) for key in await self._files.journal.came_from(some)}
+        found = set[str]()
+        for some in batched(origins, LIST_MAX):
+            found |= await self._files.journal.came_from(some) | await self._files.journal.restored_to(some)
         own = {view.key for view in views if all(version.dot.device in self._own for version in view.versions)}
         gone, retained, staying, now = [], [], {}, self._files.clock.now()
         for view, _ in missing:

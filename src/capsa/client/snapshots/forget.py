@@ -2,15 +2,12 @@
 
 A device releases the claims of its own snapshots alone, since it may have made another one that this home does not
 know yet. Those of a device that is gone for good are released by the device that forgets them.
-
-Older versions that only forgotten snapshots showed leave the catalog: else a file that changes nightly grows for ever.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,7 +15,7 @@ from msgspec.structs import replace
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import Branch
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
-from capsa.client.catalog.removal import VERSIONS_MAX, removal_entries
+from capsa.client.catalog.removal import VERSIONS_MAX
 from capsa.client.copies.replication import ask_replication
 from capsa.client.needs.releases import check_release
 from capsa.client.needs.walk import NeededData
@@ -27,15 +24,10 @@ from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, re
 from capsa.client.snapshots.pages import ListingPages
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import Dot, Entry, VersionEntry
-from capsa.core.catalog.labels import NO_LABELS, labels_of
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
 from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
-from capsa.core.snapshots.selector import shows
 from capsa.errors import ChangedError, IncompleteError
 
 TOGETHER: Final = 256
@@ -184,9 +176,13 @@ class Forgetter:
 
 
 def _may_share_with_unreadable(snapshot: StoredSnapshot, needed: NeededData) -> bool:
-    """Whether a snapshot that stays, and cannot be read, may name claims of this one: a series shares them."""
+    """Whether a snapshot that stays, and cannot be read, may name claims of this one: a series shares them.
+
+    One whose file is lost does not count: nothing can be read through it.
+    """
     return any(
-        other.device == snapshot.device and (other.prefix == snapshot.prefix or isinstance(other, UnreadableSnapshot))
+        other.device == snapshot.device
+        and (not other.lost if isinstance(other, UnreadableSnapshot) else other.prefix == snapshot.prefix)
         for other in needed.unreadable
     )
 
@@ -198,53 +194,3 @@ async def _revoked(transaction: CatalogTransaction) -> Collection[bytes]:
 def _is_pending(one: StoredSnapshot) -> bool:
     """Whether what a snapshot showed is to be released, or what its maker has left."""
     return one.record.state in (SnapshotState.BEGUN, SnapshotState.ENDING)
-
-
-# --- older versions
-
-
-async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededData) -> list[VersionEntry]:
-    """Return the versions, sorted by key, that a `going` snapshot shows and no `staying` one does.
-
-    Versions that an unreadable snapshot may show are not returned: the catalog is the last way to reach them.
-    """
-    pages = await ListingPages.read(staying.link, [one.record.listing for one in going])
-    shown = (version async for version, _ in pages.versions(skipping=staying.pages.users))
-    found = {(one.key, one.dot): one async for one in shown if not one.is_folder_metadata}
-    async for version, _ in staying.pages.versions([KeyRange.only(key) for key, _ in found]):
-        found.pop((version.key, version.dot), None)
-    for other in staying.unreadable:
-        found = {
-            name: one for name, one in found.items() if one.lamport > other.entry.lamport or not shows(other, one.key)
-        }
-    return [found[name] for name in sorted(found)]
-
-
-def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
-    """Return those versions of a key that may go: not the current one, a retained one, or one that came by S3."""
-    moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
-    shown = (one for one in view.versions[1:] if one.dot in dots or one.id in moved)
-    return [one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS]
-
-
-async def remove_superseded(recorder: Recorder, versions: Sequence[VersionEntry], staying: NeededData) -> None:
-    """Remove those of these versions, which come by key, that are `superseded`: into the bin, as `capsa rm` does."""
-    now = recorder.clock.now()
-    for some in batched(versions, VERSIONS_MAX):
-        dots, views = {one.dot for one in some}, await staying.contents.look_up_all(one.key for one in some)
-        going = [one for view in views.values() for one in superseded(view, dots, now)]
-        free = (await check_release(staying, going)).free
-        await recorder.transact(partial(_remove, versions=[one for one in going if one.claim in free], now=now))
-
-
-async def _remove(transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:
-    dots = {version.dot for version in versions}
-    views = await transaction.before.look_up_all(version.key for version in versions)
-    entries: list[Entry] = []
-    ended: list[ClaimId] = []
-    for view in views.values():
-        gone = superseded(view, dots, now)
-        ended += [version.claim for version in gone]
-        entries += removal_entries(transaction, len(entries), view.key, gone)
-    if entries:
-        await transaction.publish(entries, ended=ended)

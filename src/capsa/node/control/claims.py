@@ -6,6 +6,7 @@ them.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 
 from msgspec import Struct
@@ -78,6 +79,8 @@ class ClaimHandlers(Component):
         self._replicator = replication.replicator
         self._offloader = replication.offloader
         self._releases = replication.releases
+        self._listed: Sequence[bytes] = []
+        """The owner's claim parts when a listing of claims began. Its command holds the head lock."""
         self.handlers: Handlers = {
             TellBlocks: self._tell_blocks,
             Adopt: self._adopt,
@@ -160,7 +163,9 @@ class ClaimHandlers(Component):
         """Look in the store, which also has the claims whose copies are not counted."""
         claims: list[ClaimId] = []
         after = b""
-        for digest in (one for one in await self._store.parts(self._config.owner) if one > message.after):
+        if not message.after or not self._listed:
+            self._listed = await self._store.parts(self._config.owner)
+        for digest in self._listed[bisect_right(self._listed, message.after) :]:
             part = await self._storage.readable_part(digest)
             if part and (part.home == self._config.node or (message.inherited and self._members.is_inherited(part))):
                 released = set(await self._segments.released_in(digest))
@@ -170,7 +175,7 @@ class ClaimHandlers(Component):
                 claims += live
             after = digest
         else:
-            after = b""
+            after, self._listed = b"", []
         in_progress = await self._on_disk(self._state.claims.in_progress, claims)
         places = tuple(place for place, claim in enumerate(claims) if claim in in_progress)
         return ClaimList(tuple(claims), places, after, bool(await self._on_disk(self._state.claims.withheld))), ()

@@ -108,6 +108,9 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or "all copies exist"))
     if report.away:
         screen.note(show_absent_holders(report.away))
+    if report.unchecked_snapshots:
+        unchecked = count_of(report.unchecked_snapshots, "snapshot")
+        screen.note(f"{unchecked} could not be checked: no computer that answers has the list of files.")
     if report.sampled:
         names = ", ".join(line.name for line in report.sampled)
         screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")

@@ -1,0 +1,111 @@
+"""Remove the earlier versions that only forgotten snapshots showed: else a file that changes nightly grows for ever.
+
+When no snapshot of a folder has all its copies, as with a full holder, the last copied version of a file may be in a
+snapshot that the keep rules forget. That version stays in the catalog until a newer one has as many copies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import partial
+from typing import Final
+
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.catalog.removal import VERSIONS_MAX, removal_entries
+from capsa.client.copies.replication import find_irreplaceable
+from capsa.client.needs.releases import check_release
+from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.listings import Notes
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.pages import ListingPages
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import Dot, Entry, VersionEntry
+from capsa.core.catalog.labels import NO_LABELS, labels_of
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
+from capsa.core.snapshots.selector import shows
+
+_NOTE: Final = "postponed versions"
+
+
+async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededData) -> list[VersionEntry]:
+    """Return the versions, sorted by key, that a `going` snapshot shows and no `staying` one does.
+
+    Versions that an unreadable snapshot may show are not returned: the catalog is the last way to reach them.
+    """
+    pages = await ListingPages.read(staying.link, [one.record.listing for one in going])
+    shown = (version async for version, _ in pages.versions(skipping=staying.pages.users))
+    found = {(one.key, one.dot): one async for one in shown if not one.is_folder_metadata}
+    async for version, _ in staying.pages.versions([KeyRange.only(key) for key, _ in found]):
+        found.pop((version.key, version.dot), None)
+    for other in staying.unreadable:
+        found = {
+            name: one for name, one in found.items() if one.lamport > other.entry.lamport or not shows(other, one.key)
+        }
+    return [found[name] for name in sorted(found)]
+
+
+def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
+    """Return those versions of a key that may go: not the current one, a retained one, or one that came by S3."""
+    moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
+    shown = (one for one in view.versions[1:] if one.dot in dots or one.id in moved)
+    return [one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS]
+
+
+class EarlierVersions:
+    """Removes versions that no `staying` snapshot shows. The caller holds the lock on snapshots."""
+
+    def __init__(self, recorder: Recorder, notes: Notes, staying: NeededData) -> None:
+        self._recorder = recorder
+        self._notes = notes
+        self._staying = staying
+
+    async def remove(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> None:
+        """Remove those of these versions, which come by key, that are `superseded`: into the bin."""
+        if postponed := await self._remove_replaceable(versions, by_rules=by_rules):
+            self._notes.write(_NOTE, self._notes.read(_NOTE) + b"".join(postponed))
+
+    async def remove_postponed(self) -> None:
+        """Try again for the versions that had to stay. Without the note of their ids, they stay for good."""
+        if noted := self._notes.read(_NOTE):
+            ids = {noted[start : start + CLAIM_ID_SIZE] for start in range(0, len(noted), CLAIM_ID_SIZE)}
+            versions = [
+                one.version async for one in self._staying.in_catalog() if one.version and one.version.id in ids
+            ]
+            self._notes.write(_NOTE, b"".join(await self._remove_replaceable(versions, by_rules=True)))
+
+    async def _remove_replaceable(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> list[bytes]:
+        """Return the ids of the versions that have to stay."""
+        now, postponed = self._recorder.clock.now(), list[bytes]()
+        for some in batched(versions, VERSIONS_MAX):
+            dots, views = {one.dot for one in some}, await self._staying.contents.look_up_all(one.key for one in some)
+            going = [one for view in views.values() for one in superseded(view, dots, now)]
+            free = (await check_release(self._staying, going)).free
+            if by_rules:
+                free -= await find_irreplaceable(
+                    self._recorder.link, [_with_newer(views[one.key], one) for one in going]
+                )
+            await self._recorder.transact(
+                partial(_remove, versions=[one for one in going if one.claim in free], now=now)
+            )
+            postponed += [one.id for one in going if one.claim not in free]
+        return postponed
+
+
+def _with_newer(view: KeyView, version: VersionEntry) -> list[ClaimId]:
+    """Return the claim of an earlier version, then those of all newer ones."""
+    return [one.claim for one in view.versions[view.versions.index(version) :: -1]]
+
+
+async def _remove(transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:
+    dots = {version.dot for version in versions}
+    views = await transaction.before.look_up_all(version.key for version in versions)
+    entries: list[Entry] = []
+    ended: list[ClaimId] = []
+    for view in views.values():
+        gone = superseded(view, dots, now)
+        ended += [version.claim for version in gone]
+        entries += removal_entries(transaction, len(entries), view.key, gone)
+    if entries:
+        await transaction.publish(entries, ended=ended)
