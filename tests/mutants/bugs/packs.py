@@ -45,10 +45,10 @@ PACKS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/packs/compactor.py",
             """
-            if min(durable, move.claim.durable) < min(move.need.durable, Redundancy(move.need.version.copies).wanted):
+        if await find_irreplaceable(self._link, [(move.need.version.claim, move.claim.id) for move in moves]):
 """,
             """
-            if not durable:
+        if not moves:
 """,
         ),
         Edit(

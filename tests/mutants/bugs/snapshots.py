@@ -38,10 +38,10 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/snapshots/forget.py",
             """
-    return snapshot.neighbours(whole) + snapshot.neighbours(ending)
+        needed = await NeededData.open(self._recorder.link, contents)
 """,
             """
-    return []
+        needed = await NeededData.open(self._recorder.link, contents, ())
 """,
         ),
         needs=_forgets,
@@ -81,12 +81,11 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/snapshots/forget.py",
             """
-            async for claims in claims_in(self._recorder, snapshot.record.batch):
-                await self._recorder.release(claims)
-            return knows_all
+        await self._recorder.release(sorted(claims))
+        return knows_all
 """,
             """
-            return knows_all
+        return knows_all
 """,
         ),
         needs=_kills_makers,

@@ -49,12 +49,15 @@ YEARS: Final[tuple[Mutant, ...]] = (
         "the verdict leaves out the files of other computers",
         {Invariant.GREEN_IS_TRUE, Invariant.LOSS_TOLD},
         Edit(
-            "client/file_count.py",
+            "client/needs/count.py",
             """
-        for entry in view.readable:
+            async for need in needed.everything():
+                yield need
 """,
             """
-        for entry in (one for one in view.versions if one.dot.device == home):
+            async for need in needed.everything():
+                if need.view is None or need.device == contents.owner.device:
+                    yield need
 """,
         ),
         needs=_a_holder_fails,
