@@ -14,7 +14,7 @@ import pytest
 from capsa.api.backup.restore import restore_folder
 from capsa.api.backup.run import BackupOrder, back_up
 from capsa.api.copies.compaction import compact
-from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies
+from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.what_if import predict
 from capsa.api.files.run_snapshot import RunSnapshot
@@ -26,6 +26,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
 from capsa.client.puts.sources import Fingerprint
@@ -188,7 +189,10 @@ def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among,
         await asyncio.sleep(20)
         status = (await net.at(checker, verdict.assess)).verdict
         assert status.safety == "lost" and f"Snapshot {showing[:8]} is damaged" in status.sentence
+        await net.at("ann", verify_and_count)
+        assert (await net.at("ann", lambda home: ask_summary(home.link))).count.damaged == (showing,)
         await net.at("ann", forget_snapshots, SnapshotChoice(ids=[showing]))
+        assert not (await net.at("ann", lambda home: ask_summary(home.link))).count.damaged  # as locked keys see it
         assert (await net.health(checker)).safety == "safe"
 
 
@@ -440,11 +444,17 @@ def test_a_holder_that_is_offline_makes_nothing_count_as_lost(among):
 def test_a_deleted_file_that_never_fitted_stops_taking_space(among):
     @among(capacity=3_000_000)
     async def story(net):
-        net.write(note=3000, film=8_000_000)
+        net.write(note=3000)
+        await net.back_up()
+        net.write(film=8_000_000)
         assert (await net.back_up(forget=LAST)).exit_code == 4
         (net.docs / "film").unlink()
         await net.back_up(forget=LAST)
         assert not await net.version("film")
+        net.write(photo=2_000_000)
+        assert (await net.back_up(forget=LAST)).full == ("ben",)
+        await net.held_by_ben()
+        assert not (await net.at("ann", repair_copies)).left
 
 
 @pytest.mark.parametrize("claim", ["of the catalog", "of the snapshot", full("of both")])

@@ -20,8 +20,7 @@ from capsa.api.catalog.lookup import refuse_caps, view_now
 from capsa.api.copies import compaction, holders, offload
 from capsa.api.copies.compaction import Compaction
 from capsa.api.copies.holders import Holders
-from capsa.api.copies.reconciliation import repair_copies
-from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.reconciliation import repair_copies, verify_and_count
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
@@ -585,7 +584,7 @@ class AsyncClient(OpenHome):
 
         With `deep`, every byte of each copy is read, by the node that has it.
         """
-        return (await verify_copies(await self._unlocked(), key, deep=deep)).verification
+        return (await verify_and_count(await self._unlocked(), key, deep=deep)).verification
 
     @may_be_incomplete
     async def repair(self, key: str = "", *, release_unneeded: bool = False) -> Verification:

@@ -271,9 +271,9 @@ async def test_a_run_is_restored_though_copies_were_missing_and_waiting_for_them
     await laptop.next_run()
     laptop.write(plan=b"new")
     (laptop.documents / "draft").unlink()
-    assert "Not all files have their copies" in (first := await laptop.next_run()).kept_back
+    first = await laptop.next_run()
     second = await laptop.next_run()
-    assert (first.snapshot, second.snapshot, second.kept_back) == (True, False, first.kept_back)
+    assert (first.snapshot, second.snapshot, second.kept_back) == (True, False, "")
     new = await house.next("new", "laptop")
     async with new.client() as client:
         await client.restore_backup("documents")

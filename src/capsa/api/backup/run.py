@@ -20,7 +20,7 @@ from capsa.api.backup.rest import Rest
 from capsa.api.backup.settled import SettledSources, check_folder
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.local_copy import wants_local_copy
-from capsa.api.copies.reconciliation import count_needed, reconcile_if_due, release_claims, renew_claims
+from capsa.api.copies.reconciliation import reconcile_if_due, release_claims, renew_claims
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.after_put import Before, CopiesPendingError, Mirror, find_waiting
 from capsa.api.files.put import make_put_options, put_sources
@@ -32,6 +32,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.places import note_place
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile
+from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
@@ -92,6 +93,10 @@ class BackupSummary(Struct):
     schedule: str = ""
     """When the node backs it up from now on, if that was asked for."""
     snapshot: Snapshot | None = None
+    full: tuple[str, ...] = ()
+    """The computers that have no space for the missing copies."""
+    repaired: bool = False
+    """Whether the run repaired earlier snapshots, or renewed claims."""
 
     @property
     def exit_code(self) -> int:
@@ -317,7 +322,7 @@ class _Run:
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()
         if self._suspects_loss or (self._has_old_damage and (done.stored or order.by_hand)):
-            await renew_claims(connection)  # first, since the new snapshot builds on the last one
+            done.repaired = await renew_claims(connection) > 0  # first, since the new snapshot builds on the last one
         if rule.mirror and tally.unshown:
             await self._follow_deletions(self._show_all)
         is_same = snapshot.is_as_before(tally, partial=bool(failed)) and not (self._suspects_loss and done.stored)
@@ -350,10 +355,11 @@ class _Run:
         with suppress(CapsaError):
             await compact_if_due(connection)
         if order.by_hand:
-            roster, keepers = await connection.roster(), (await ask_status(connection.link)).keepers
+            roster, status = await connection.roster(), await ask_status(connection.link)
+            done.full = tuple(one.name for one in status.refusing) if done.exit_code else ()
             done.holders = tuple(
                 roster.device_name(NodeId(one.node)) if one.owner == connection.home.owner else one.name
-                for one in keepers
+                for one in status.keepers
             )
 
     async def _follow_deletions(self, before: Before) -> None:

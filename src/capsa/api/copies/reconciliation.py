@@ -9,12 +9,12 @@ from typing import Final, Unpack
 from capsa.api.copies.verification import CopyReport, Observers, verify_copies
 from capsa.api.home.connection import HomeConnection
 from capsa.api.publications.folders import renew_publications
+from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.replication import ask_summary, do_all_answer, glance_at_summary
-from capsa.client.needs.count import count_files
+from capsa.client.copies.replication import do_all_answer, glance_at_summary
 from capsa.client.needs.renewal import Renewal, if_possible
 from capsa.client.needs.unneeded import ClaimSweeper, Swept
 from capsa.client.needs.walk import NeededData
@@ -24,12 +24,22 @@ from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.files.names import as_key
-from capsa.errors import IncompleteError, UnknownKindError, UsageError
+from capsa.errors import IncompleteError, UsageError
 
 INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
 _AGAIN_SECONDS: Final = 29 * 3600
 """The pause after a pass that missed members: the next one meets them at another time of day."""
 _log = logging.getLogger(__name__)
+
+
+async def verify_and_count(
+    connection: HomeConnection, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
+) -> CopyReport:
+    """Do as `verify_copies`, and have the health status name what was found to be lost."""
+    report = await verify_copies(connection, key, deep=deep, **observers)
+    if report.lost or report.damaged_snapshots:
+        await count_needed(connection)
+    return report
 
 
 async def repair_copies(
@@ -105,12 +115,3 @@ async def release_claims(connection: HomeConnection, *, at_once: bool = False) -
             await connection.link.ask(RepeatReleases(), Done)
             swept = await ClaimSweeper(files.recorder, HomeNotes(home.root), devices).run(at_once=at_once)
     return swept
-
-
-async def count_needed(connection: HomeConnection) -> None:
-    """Grade all needed data: the node remembers the result, and the next backup stores lost files again."""
-    with suppress(UnknownKindError):
-        summary = await ask_summary(connection.link)
-        await count_files(
-            connection.link, await connection.contents(), summary, connection.entropy, connection.clock.now()
-        )

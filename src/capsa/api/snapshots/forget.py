@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import HomeNotes
@@ -137,6 +138,8 @@ async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool) 
         earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), staying)
         await earlier.remove(await find_shown_only_by(going, staying), by_rules=by_rules)  # first: a repeat goes on
         await service.forget(going)
+    if (count := (await glance_at_summary(connection.link)).count) and not ids.isdisjoint(count.damaged):
+        await count_needed(connection)
 
 
 async def _size_to_free(

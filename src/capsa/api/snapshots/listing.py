@@ -106,7 +106,8 @@ async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> 
     found = [*await find_snapshots(connection), *await find_unreadable(connection)]
     found = [one for one in found if not folder or any(shows(one, key) for key in folder)]
     with suppress(UnknownKindError):
-        if found and ((await ask_summary(link)).suspects_loss or any(one.record.lacking for one in found)):
+        summary = await ask_summary(link)
+        if summary.suspects_loss or summary.searching or any(one.record.lacking for one in found):
             damaged = {one.id for one in (await grade_snapshots(link, await connection.contents(), found)).damaged}
     listed = (replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found)
     return sorted(listed, key=lambda one: one.created)

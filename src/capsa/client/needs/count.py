@@ -15,7 +15,6 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
 from capsa.client.snapshots.lookup import StoredSnapshot
-from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, Replication
 from capsa.core.messages import LIST_MAX
@@ -49,20 +48,24 @@ class Grading:
             yield graded
 
     async def _add(self, graded: Sequence[tuple[Need, Replication]]) -> None:
-        link, unclaimed = self._needed.link, list[tuple[VersionEntry, int]]()
-        for need, replication in (pair for pair in graded if not pair[1].is_complete):
-            self.is_exact &= replication.exact
-            if replication.claimed and replication.grade is Grade.LOST:
-                self._damaged |= need.snapshots
-                continue
-            self._short[replication.remote] |= need.snapshots
-            if not replication.claimed and need.version is not None:
-                unclaimed.append((need.version, need.snapshots))
-        if unclaimed and await do_all_answer(link):  # other claims may still keep their blocks
-            home = self._needed.contents.owner.device
-            proofs = await prove_remains(link, [version for version, _ in unclaimed], home=home)
-            for (_, snapshots), proof in zip(unclaimed, proofs, strict=True):
-                self._damaged |= 0 if proof.readable else snapshots
+        link, home = self._needed.link, self._needed.contents.owner.device
+        short = [(need, one) for need, one in graded if not one.is_complete or one.grade >= Grade.UNKNOWN]
+        lost = [need for need, one in short if one.claimed and one.grade is Grade.LOST and need.device == home]
+        certain = {need.claim for need in lost}
+        # Where the node has no receipts to go by, other claims may keep the blocks: the members must prove them.
+        doubtful = [
+            need for need, one in short if one.grade >= Grade.UNKNOWN and need.version and need.claim not in certain
+        ]
+        if doubtful and await do_all_answer(link):
+            proofs = await prove_remains(link, [need.version for need in doubtful if need.version], home=home)
+            lost += [need for need, proof in zip(doubtful, proofs, strict=True) if not proof.readable]
+        for need in lost:
+            self._damaged |= need.snapshots
+            certain.add(need.claim)
+        for need, replication in short:
+            if not replication.is_complete and (need.claim not in certain or need.claim == UNCLAIMED):
+                self._short[replication.remote] |= need.snapshots
+                self.is_exact &= replication.exact
 
     @property
     def damaged(self) -> list[StoredSnapshot]:

@@ -98,6 +98,8 @@ class Renewal:
         link, owner, shape = self._link, self._owner, self._files.shape
         if need.claim in self._signed:  # snapshots share claims
             return True
+        if not await is_own(link, need.device, home=owner.device):  # that computer knows better, and renews it itself
+            return False
         with if_possible():
             is_wanted_here, number = need.version is None or need.device == owner.device, 0
             if need.version is None:

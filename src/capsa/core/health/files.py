@@ -150,7 +150,10 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
         names = [one[:ID_SHOWN] for one in count.damaged[:_NAMED_MAX]] + ["others"] * (len(count.damaged) > _NAMED_MAX)
         damaged = f"Snapshot {names[0]} is damaged" if len(names) == 1 else f"Snapshots {join(names)} are damaged"
         sentence = f"{sentence} {damaged}." if count.of(grade) else f"{damaged}{when}."
-        advice = "Back up again: that repairs what is still on the disk. 'capsa verify' names the lost files."
+        advice = (
+            "A backup repairs what is still on the disk. 'capsa verify' names the files that stay lost, "
+            "and 'capsa forget ID' removes a damaged snapshot."
+        )
     safety = Safety.LOST if grade is Grade.LOST else Safety.RISK
     return FileJudgment(safety, sentence, f"{advice} {_count_anew(facts)}" if old else advice, is_problem=True)
 

@@ -120,6 +120,8 @@ class Replicator(Component):
     def hurry(self, parts: Iterable[bytes]) -> None:
         """Make the missing copies of these parts before all others, and as fast as the line allows."""
         parts = tuple(parts)
+        for node in self._blocks.refusing() if parts and not self._hurried else ():
+            self._blocks.met(node)  # the owner may be repairing because that node has just made room
         for digest in parts:
             self._hurried[digest] = self._hurried.get(digest, 0) + 1
         self._revisited.update(parts)

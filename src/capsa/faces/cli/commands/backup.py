@@ -200,6 +200,7 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
         later = "the node makes" if connection.facts.serving else "'capsa up' makes"
         where = _show_places(copies.durable, done.holders, here=not done.remote)
         rest = f"; {later} the others" if done.exit_code == Exit.FEWER_COPIES else ""
+        rest = f"; no space for more at {join(done.full)}, see 'capsa status'" if done.full else rest
         lines.append(f"{show_copies(copies.durable, copies.wanted, copies.offline, ())}, on {where}{rest}")
     if done.remote:
         lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on other computers.")
@@ -228,6 +229,7 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
         remedy = f"If that was meant, run: capsa meant {quote(done.key)}"
         notes.append(f"{changed} went or changed, so the snapshot{pinned} is pinned. {remedy}")
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
+    notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired
     notes += [done.left_undone] if done.left_undone else []
     return notes + (node_notes(connection) if done.schedule else [])
 

@@ -49,6 +49,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         screen.note(f"Renewed {count_of(report.renewed, 'claim')} on data that files or snapshots need.")
     if report.released:
         screen.note(f"Released {count_of(report.released, 'claim')} on unneeded data, which goes to the bin.")
+    elif options.release_unneeded and not report.unexplained:
+        screen.note("There is no unneeded data to release.")
     if report.unexplained:
         when = (
             "once the needed data has its copies"

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.copies.reconciliation import repair_copies
-from capsa.api.copies.verification import CopyReport, VerifiedVersion, verify_copies
+from capsa.api.copies.reconciliation import repair_copies, verify_and_count
+from capsa.api.copies.verification import CopyReport, VerifiedVersion
 from capsa.api.home.connection import HomeConnection
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -67,7 +67,7 @@ async def check(options: Namespace, screen: Screen, *, deep: bool = False, repai
 
         async with at_home(options, keys=True, members=True) as context:
             if not repair:
-                return await verify_copies(context, options.key, deep=deep, on_version=show, progress=progress)
+                return await verify_and_count(context, options.key, deep=deep, on_version=show, progress=progress)
             if options.release_unneeded and not options.yes:
                 await _confirm_release(context)
             return await repair_copies(

@@ -207,7 +207,10 @@ class Ending:
                 await remove(connection, one.key, version=version_id(one), recursive=False, expected=None)
             return True
 
-        if (not versions and not ids) or (outcome := await cast.command(Command(cast.living[-1]), work)) is True:
+        outcome = await cast.command(Command(cast.living[-1]), work) if versions or ids else True
+        for home in cast.living[:-1] if ids else ():  # only its maker releases the claims of a forgotten snapshot
+            await cast.command(Command(home), repair_copies)
+        if outcome is True:
             return ""
         return f"{len(versions)} lost versions and {len(ids)} damaged snapshots cannot be removed: {outcome!r}"
 

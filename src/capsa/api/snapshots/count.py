@@ -1,0 +1,19 @@
+"""Count the needed data while the keys are unlocked, so that the health status knows the result without them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.copies.replication import ask_summary
+from capsa.client.needs.count import count_files
+from capsa.errors import UnknownKindError
+
+
+async def count_needed(connection: HomeConnection) -> None:
+    """Grade all needed data: the node remembers the result, and the next backup stores lost files again."""
+    with suppress(UnknownKindError):
+        summary = await ask_summary(connection.link)
+        await count_files(
+            connection.link, await connection.contents(), summary, connection.entropy, connection.clock.now()
+        )
