@@ -69,3 +69,8 @@ def test_the_stored_count_is_frozen():
     for wrong in (frozen.replace("9701", "96"), frozen.replace(" 02 ", " 07 "), frozen[:-2]):
         with pytest.raises(FormatError):
             decode(KeptCount, bytes.fromhex(wrong), size_max=1000)
+
+
+def test_the_one_wanted_copy_of_a_backup_without_local_copy_waits_for_nothing():
+    claim, statuses = ClaimRange(b"", 2, 2, 1), {"laptop": HolderStatus.PRESENT}
+    assert grade_other(claim, {"me": ALL}, statuses, home="laptop", me="me") is UNCOPIED

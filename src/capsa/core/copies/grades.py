@@ -30,7 +30,7 @@ class Grade(IntEnum):
     ALONE = 3
     """It is on one computer only, and waits for copies."""
     UNCOPIED = 4
-    """It is only on the computer that stored it, as its owner asked."""
+    """It is on one of the owner's computers only, as its owner asked."""
     UNKNOWN = 5
     """No computer that could be asked has it."""
     LOST = 6
@@ -97,7 +97,9 @@ def grade_other(
     if not have_all(counting):
         return Grade.UNKNOWN
     if not have_all(counting - {home}) or not have_all(counting - {me}):
-        return Grade.ALONE if claim.copies else Grade.UNCOPIED
+        # A home without a local copy wants no further one, if its only copy is on this computer.
+        is_as_asked = claim.copies == 1 and statuses.get(home) is HolderStatus.PRESENT and have_all(counting - {home})
+        return Grade.ALONE if claim.copies and not is_as_asked else Grade.UNCOPIED
     if count_copies([claim], {node: held[node] for node in counting - {home}}, statuses)[claim.claim].under_replicated:
         return Grade.SHORT
     answering = (node for node in counting - {me} if statuses[node] is HolderStatus.PRESENT)
@@ -175,6 +177,8 @@ class GradeSummary(Message, frozen=True, array_like=True):
     marks: Marks = Marks()
     count: FileCount | None = None
     resting: bool = False
+    has_only_copy: bool = False
+    """Whether this node has the one wanted copy of data that another computer stored without a local copy."""
 
     @property
     def current(self) -> FileCount | None:

@@ -21,6 +21,7 @@ _NAMED_MAX: Final = 3
 _RESTING_SECONDS: Final = 3 * 86400
 """For how long computers that are off are no cause for alarm: people are away at weekends."""
 _PLURALS: Final = {"is": "are", "has": "have"}
+SECOND_COPY: Final = "Run 'capsa copies 2', so that a further computer keeps a copy."
 _INVITE: Final = "Invite a person who will keep copies for you."
 
 
@@ -104,6 +105,9 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
     if grade >= Grade.SHORT and not facts.others:
         sentence = f"Only on this computer: {_some(count, '', Grade.SHORT, Grade.ALONE, Grade.UNCOPIED).lower()}."
         return FileJudgment(Safety.RISK, sentence, _INVITE, lacking)
+    if grade is Grade.UNCOPIED and summary.has_only_copy:
+        where = "on this computer only: another computer of yours stored them with one copy, and kept no local one"
+        return FileJudgment(Safety.RISK, f"{_some(count, 'is', grade)} {where}.", SECOND_COPY, lacking)
     if grade is Grade.UNCOPIED:
         sentence = f"{_some(count, 'is', Grade.UNCOPIED)} on one computer only: no copies were asked for."
         return FileJudgment(Safety.RISK, sentence, "Store files with --copies 1 or more.", lacking)

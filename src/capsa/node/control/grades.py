@@ -113,6 +113,7 @@ class GradeHandlers(Component):
             marks=marks,
             count=self._passing if self._passing and self._passing.marks == marks else kept.count,
             resting=loop_time() < self._rest_until,
+            has_only_copy=any(fault.grade is Grade.UNCOPIED and fault.copies for fault in faults),
         )
 
     async def _is_whole(self) -> bool:

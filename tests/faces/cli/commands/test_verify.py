@@ -46,7 +46,12 @@ def test_lost_copies_are_named_made_again_and_counted_on_a_recovered_home(tmp_pa
             outcome = run(ann, "repair")
             assert outcome.code == 4
             assert outcome.documents[0]["copies"] == {"durable": 1, "wanted": 2, "offline": 0}
-            assert outcome.last == {"files": 1, "blocks": 5, "missing": 5, "corrupt": 0, "repaired": 0, "lost": 0}
+            assert outcome.last == {"files": 1, "blocks": 5, "missing": 5, "corrupt": 0, "repaired": 0, "lost": 0} | {
+                "damaged_snapshots": [],
+                "renewed": 0,
+                "released": 0,
+                "unexplained": 0,
+            }
             assert "5 blocks still lack copies: 0 other nodes take blocks now, and 1 are needed" in outcome.stderr
         node = start(ben)
         try:

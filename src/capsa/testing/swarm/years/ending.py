@@ -20,7 +20,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.health.files import Safety
+from capsa.core.health.files import SECOND_COPY, Safety
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
@@ -157,8 +157,18 @@ class Ending:
         status = await self._cast.command(Command(home), partial(assess, patience=None))
         if not isinstance(status, Assessment):
             return f"{home} gives no status: {status!r}"
+        await self._add_copy_if_advised(home, status.verdict.advice)
         left = [one for one in status.verdict.findings if one.level is not Level.OK and one.name not in _OTHER_REMEDIES]
         return f"repair named no loss, and {home} says {left[0].message!r}" if left else ""
+
+    async def _add_copy_if_advised(self, home: str, advice: str) -> None:
+        """Ask for a second copy if a computer has the only one that was asked for: it must not be green till then."""
+        cast = self._cast
+        if advice == SECOND_COPY and Feature.NO_LOCAL_COPY in cast.plan.features:
+            if len(cast.friends) < 2:
+                await self._troubles.invite(Command(home), self._chance)
+            if await cast.command(Command(home), _wanted_copies) == 1:
+                await self._upkeep.change_copies(Command(home), self._chance)
 
     # --- what the plan destroyed
 
@@ -256,6 +266,7 @@ class Ending:
             for locked in (False, True):
                 health = await self._verdicts.ask(home, locked=locked)
                 if health is None or health.safety is not Safety.SAFE:
+                    await self._add_copy_if_advised(home, health.advice if health else "")
                     return f"with {'locked' if locked else 'open'} keys, {home} says {health!r}"
         return ""
 
