@@ -17,6 +17,7 @@ from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.what_if import predict
+from capsa.api.files.put import put_folder
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
@@ -29,6 +30,7 @@ from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
+from capsa.client.puts.jobs import ignore_progress
 from capsa.client.puts.sources import Fingerprint
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
 from capsa.core.catalog.pages import NewPage
@@ -386,6 +388,25 @@ def test_the_next_backup_stores_a_lost_pack_again_and_repairs_earlier_snapshots(
         await net.check_restores()
         assert (await net.health()).safety == "safe"
         assert not (await net.at("ben", lambda home: ask_status(home.link))).damaged
+
+
+@pytest.mark.full
+def test_a_folder_whose_permissions_are_lost_is_restored_as_private_and_can_be_stored_again(among, monkeypatch):
+    monkeypatch.setattr("capsa.client.gets.restore.read_attributes", lambda version: None)  # as capsa 0.2.0 stored it
+
+    @among()
+    async def story(net):
+        async def metadata(home):
+            return (await (await home.contents()).look_up("docs")).metadata[0]
+
+        net.write(note=3000)
+        await net.at("ann", put_folder, net.docs, None, {}, exclude=(), progress=ignore_progress)
+        await net.rot((await net.at("ann", metadata)).root)
+        assert (await net.at("ann", restore_folder, "docs", net.folder / "first", {})).failed == 1
+        restored = net.folder / "first" / "docs"
+        assert (restored.stat().st_mode & 0o777, _read(restored)) == (0o700, _read(net.docs))
+        await net.back_up()
+        assert (await net.health()).safety == "safe"
 
 
 def test_a_damaged_local_copy_is_not_counted_until_it_is_repaired(among):

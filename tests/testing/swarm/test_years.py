@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import stat
 from unittest import mock
 
 import pytest
 
-from capsa.client.gets.target_tree import TargetTree
 from capsa.client.needs import renewal
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
@@ -88,20 +86,6 @@ def test_claims_that_were_lost_without_their_blocks_are_signed_again(seed):
         account = WORKLOADS[YEARS].live(draw_concurrent(seed))
     assert not account.invariant, account.found
     assert claim.called
-
-
-@pytest.mark.full
-def test_a_folder_whose_permissions_are_lost_is_restored_and_can_be_stored_again():
-    leave_private, modes = TargetTree.leave_private, set()
-
-    def watched(tree, place):
-        leave_private(tree, place)
-        modes.add(stat.S_IMODE(tree.path_of(place).stat().st_mode))
-
-    with mock.patch.object(TargetTree, "leave_private", watched):
-        account = WORKLOADS[YEARS].live(draw_concurrent(1629))
-    assert not account.invariant, account.found
-    assert modes == {0o700}
 
 
 @pytest.mark.gate

@@ -15,7 +15,7 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.api.snapshots.restores import read_waiting
-from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.copies.replication import glance_at_summary, wait_for_census
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by, superseded
@@ -27,7 +27,7 @@ from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
 from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules
 from capsa.core.snapshots.selector import find_exactly
-from capsa.errors import NotFoundError, UnknownKindError, UsageError
+from capsa.errors import NotFoundError, UsageError
 
 
 class SnapshotChoice(Struct, frozen=True):
@@ -107,8 +107,7 @@ async def _estimate_copies(connection: HomeConnection, snapshots: Sequence[Store
     """Return the copies of snapshots as the node counts them; where it cannot be sure, also as their makers did."""
     link = connection.link
     if any(one.device != connection.home.node for one in snapshots):
-        with suppress(UnknownKindError):
-            await ask_summary(link)  # the node asks the members for the other computers' claims
+        await wait_for_census(link)
     elif (await glance_at_summary(link)).is_all_replicated and not any(one.record.lacking for one in snapshots):
         return []
     grading = await grade_snapshots(link, await connection.contents(), snapshots)

@@ -13,10 +13,13 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
 from capsa.client.link import HomeLink
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
-from capsa.core.control.claims import ClaimsOfBatch, SnapshotClaims
+from capsa.core.control.claims import BATCH_SIZE, ClaimsOfBatch, SnapshotClaims
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import (
     PAGE_BLOCK_SIZE_MAX,
@@ -172,9 +175,18 @@ class FileOffloader:
         """Find the claims of snapshots on these files: they would keep the data here."""
         found: defaultdict[str, set[ClaimId]] = defaultdict(set)
         versions = [(version, file.key) for file in files for version in file.versions]
+        # Among inherited claims on the same packs, the node cannot tell those of snapshots from those of other files.
+        snapshots = await read_snapshots(self._link, self._contents) if versions else []
+        others = {one.device for one in snapshots} - {self._home}
+        revoked = {device for device in sorted(others) if await is_own(self._link, device, home=self._home)}
+        pages = await ListingPages.read(self._link, [one.record.listing for one in snapshots if one.device in revoked])
         with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
             for some in batched(versions, _TOGETHER):
-                asked = SnapshotClaims(tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some))
+                shown = pages.versions(KeyRange.only(key) for _, key in some)
+                batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
+                asked = SnapshotClaims(
+                    tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches
+                )
                 while True:
                     reply = await self._link.ask(asked, ClaimsOfBatch)
                     for claim, place in zip(reply.claims, reply.places, strict=True):

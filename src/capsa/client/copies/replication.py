@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from typing import Final
 
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -16,10 +18,22 @@ from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError
 
+_CENSUS_LOOKS: Final = 30
+_CENSUS_PAUSE_SECONDS: Final = 1.0
+
 
 async def ask_summary(link: HomeLink) -> GradeSummary:
     """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
     return await link.ask(SummarizeGrades(), GradeSummary)
+
+
+async def wait_for_census(link: HomeLink) -> None:
+    """Wait, for a bounded time, until the node has asked the members for the claims of the owner's other computers."""
+    with suppress(UnknownKindError):
+        for _ in range(_CENSUS_LOOKS):
+            if not (await ask_summary(link)).searching:
+                return
+            await asyncio.sleep(_CENSUS_PAUSE_SECONDS)
 
 
 async def glance_at_summary(link: HomeLink) -> GradeSummary:

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from contextlib import suppress
 from itertools import islice
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.client.batches import abatched
-from capsa.client.copies.replication import ask_replication, ask_summary, find_irreplaceable
+from capsa.client.copies.replication import ask_replication, find_irreplaceable, wait_for_census
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
@@ -28,7 +27,6 @@ from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.differences import content_of
 from capsa.core.snapshots.listing import UNCLAIMED
-from capsa.errors import UnknownKindError
 
 _CATALOG: Final = "catalog"
 
@@ -52,19 +50,24 @@ async def check_release(needed: NeededData, going: Sequence[VersionEntry]) -> Re
     for version in going:
         claims[version.key, file_of(version)].add(version.claim)
     leaving = {version.claim for version in going} - {UNCLAIMED}
-    keepers: defaultdict[tuple[ClaimId, Cap], set[ClaimId]] = defaultdict(set)
+    caps = {version.claim: version.cap for version in going}
+    # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
+    keepers: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
     devices = set[NodeId]()
     async for version, need in needed.versions([KeyRange.only(key) for key in sorted({one.key for one in going})]):
         if need.snapshots or need.claim not in leaving:
             for old in claims.get((version.key, file_of(version)), ()):
-                keepers[old, version.cap].add(need.claim)
+                if need.snapshots:
+                    keepers[old, None].add(need.claim)
+                if version.cap == caps[old]:
+                    keepers[old, version.cap].add(need.claim)
                 devices.add(need.device)
     leaving.difference_update(*keepers.values())
-    if leaving and devices - {needed.contents.owner.device}:
-        with suppress(UnknownKindError):
-            await ask_summary(needed.link)  # the node asks the members for the other computers' claims
     checked = [(old, *sorted(new)) for (old, _), new in keepers.items() if old in leaving]
     waiting = await find_irreplaceable(needed.link, checked)
+    if waiting and devices - {needed.contents.owner.device}:
+        await wait_for_census(needed.link)
+        waiting = await find_irreplaceable(needed.link, checked)
     return ReleaseCheck(leaving - waiting, waiting)
 
 

@@ -22,7 +22,7 @@ from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.bin.rewind import find_released
 from capsa.client.copies.counts import is_own
-from capsa.client.copies.replication import ask_replication, ask_summary
+from capsa.client.copies.replication import ask_replication, wait_for_census
 from capsa.client.copies.verification import find_holdings
 from capsa.client.files.blocks import blocks_of, unless_unreadable
 from capsa.client.link import HomeLink
@@ -64,7 +64,7 @@ class Renewal:
 
     async def run(self) -> int:
         """Renew what can be renewed now, and return the number of such claims. The rest is left to a later pass."""
-        await ask_summary(self._link)  # the node asks the members for the claims of the owner's other computers
+        await wait_for_census(self._link)
         needed = await NeededData.open(self._link, await self._files.catalog.contents())
         released, in_snapshots = list[VersionEntry](), list[Need]()
         async for graded in Grading(needed).grade(self._learning_releases(needed.everything())):

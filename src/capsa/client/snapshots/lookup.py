@@ -19,6 +19,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.view import KeyView
+from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import parse_root
@@ -37,7 +38,7 @@ from capsa.core.snapshots.record import (
     was_forgotten,
 )
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
+from capsa.errors import LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
 """Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
@@ -208,9 +209,17 @@ async def fetch_small(
     Those that are `out_of_reach` are added to that set. Without it, one of this device raises `UnreachableError`.
     """
     blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
+    gathered = Gathered((), lost=False)
+    if left := tuple(entry.root for entry in entries if entry.root not in blocks):
+        with suppress(UnknownKindError):  # unlike a fetch, this does not dial nodes that are off for each block
+            gathered = await link.ask(Gather(left), Gathered)
     for entry in entries:
         if entry.root not in blocks:
             try:
+                if entry.root in gathered.missing and not gathered.lost:
+                    raise UnreachableError(
+                        "No node that answers has a block that is needed.", "Try again when more nodes are running."
+                    )
                 blocks[BlockId(entry.root)] = await link.fetch(BlockId(entry.root), keep=True)
             except NotFoundError:
                 continue

@@ -94,7 +94,7 @@ class ListingPages:
             ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)
             with suppress(UnknownKindError):  # they stay at home, so that they can be read offline
                 gathered = await self._link.ask(Gather(ids), Gathered)
-            blocks = await self._link.fetch_several(ids)
+            blocks = await self._link.fetch_several([block for block in ids if block not in gathered.missing])
             contents = Contents(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})
             for ref in some:
                 if ref.id in gathered.missing:

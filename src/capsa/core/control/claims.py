@@ -98,13 +98,17 @@ class SnapshotClaims(Message, frozen=True, array_like=True):
     """Ask which claims of this home's snapshots keep the same versions as these `claims` of its catalog.
 
     `roots` has the block id of each version's root page; of a pack, the claims on all its versions are meant. The
-    reply is `ClaimsOfBatch`, with those behind `after`.
+    reply is `ClaimsOfBatch`, with those behind `after`. Of inherited claims, only those are meant that begin with one of
+    the `batches`; all, if a command of capsa 0.3.0 asks.
     """
 
     code = 235
     claims: Claims16
     roots: Ids
     after: Annotated[bytes, Meta(max_length=16)] = b""
+    batches: Annotated[tuple[Annotated[bytes, Meta(max_length=BATCH_SIZE)], ...], Meta(max_length=LIST_MAX)] | None = (
+        None
+    )
 
 
 # --- reconciliation

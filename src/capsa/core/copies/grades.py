@@ -179,6 +179,8 @@ class GradeSummary(Message, frozen=True, array_like=True):
     resting: bool = False
     has_only_copy: bool = False
     """Whether this node has the one wanted copy of data that another computer stored without a local copy."""
+    damaged_own: Count = 0
+    """Damaged blocks in this node's store that only claims of its owner keep."""
 
     @property
     def current(self) -> FileCount | None:

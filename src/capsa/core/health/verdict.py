@@ -10,7 +10,9 @@ from datetime import datetime
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from capsa.core.copies.grades import Grade
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_node
@@ -59,6 +61,9 @@ class Verdict(Struct, frozen=True):
 def judge(facts: HealthFacts, now: datetime) -> Verdict:
     """Return the verdict; times are told in the time zone of `now`. It is `SAFE` only if no finding objects."""
     status, files = facts.files.status, judge_files(facts.files, now)
+    if files.safety is Safety.SAFE and (summary := facts.files.summary).worst >= Grade.UNKNOWN:
+        # The count found that nothing needs the lost blocks: their claims only wait to be released.
+        status = replace(status, damaged=max(0, status.damaged - summary.damaged_own))
     copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), files.sentence, files.advice)
     findings = (copies, *check_node(status, refusal=facts.refusal, now=now.timestamp()), *facts.findings)
     wrong = [finding for finding in findings if finding.level is not Level.OK]

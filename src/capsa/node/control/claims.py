@@ -145,7 +145,7 @@ class ClaimHandlers(Component):
 
     async def _snapshot_claims(self, session: Session, message: SnapshotClaims, payload: memoryview) -> Answer:
         places = {root: place for place, root in enumerate(message.roots)}
-        batches = await self._on_disk(self._offloaded.batches)
+        batches = await self._on_disk(self._offloaded.batches) | set(message.batches or ())
         may_have_some = batches or self._members.revoked_devices()
         ranges = await self._on_disk(self._copies.ranges, message.claims, 0, 0, 1) if may_have_some else ()
         found: dict[ClaimId, int] = {}
@@ -153,8 +153,10 @@ class ClaimHandlers(Component):
             for digest in await self._segments.parts_sharing(one.digest, [BlockId(root) for root in message.roots]):
                 if (part := await self._storage.readable_part(digest)) is None or not self._members.is_own(part):
                     continue
-                for item in part.items:  # which of the inherited claims are those of snapshots is not known
-                    if item.claim[:BATCH_SIZE] in batches or self._members.is_inherited(part):
+                for item in part.items:
+                    if item.claim[:BATCH_SIZE] in batches or (
+                        message.batches is None and self._members.is_inherited(part)
+                    ):
                         found.update((item.claim, places[block]) for block in item.ids if block in places)
         page = sorted(one for one in found.items() if one[0] > message.after)[:LIST_MAX]
         return ClaimsOfBatch(tuple(claim for claim, _ in page), tuple(place for _, place in page)), ()

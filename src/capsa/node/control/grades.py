@@ -114,6 +114,7 @@ class GradeHandlers(Component):
             count=self._passing if self._passing and self._passing.marks == marks else kept.count,
             resting=loop_time() < self._rest_until,
             has_only_copy=any(fault.grade is Grade.UNCOPIED and fault.copies for fault in faults),
+            damaged_own=await self._damage.count_own_blocks(),
         )
 
     async def _is_whole(self) -> bool:

@@ -61,6 +61,11 @@ class KnownDamage(Component):
         found = (await self.count(claims, self._liveness.holders()))[0] if claims else []
         return [status for status in found if status is not None and status.under_replicated]
 
+    async def count_own_blocks(self) -> int:
+        """Return how many of this store's damaged blocks only claims of its owner keep."""
+        batches = batched(await self._damaged_here(), LIST_MAX)
+        return sum([len(await self._segments.claims_on(some, self._config.owner)) for some in batches])
+
     async def find_held_otherwise(self, claims: Sequence[bytes], members: Container[NodeId]) -> set[ClaimId]:
         """Return those claims of which each block is here, or in a receipt that a member gave for any claim.
 

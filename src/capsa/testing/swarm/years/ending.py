@@ -217,10 +217,7 @@ class Ending:
                 await remove(connection, one.key, version=version_id(one), recursive=False, expected=None)
             return True
 
-        outcome = await cast.command(Command(cast.living[-1]), work) if versions or ids else True
-        for home in cast.living[:-1] if ids else ():  # only its maker releases the claims of a forgotten snapshot
-            await cast.command(Command(home), repair_copies)
-        if outcome is True:
+        if (not versions and not ids) or (outcome := await cast.command(Command(cast.living[-1]), work)) is True:
             return ""
         return f"{len(versions)} lost versions and {len(ids)} damaged snapshots cannot be removed: {outcome!r}"
 
@@ -257,6 +254,8 @@ class Ending:
         for home in self._cast.living:
             due = home == self._cast.living[-1] or home in self._verdicts.drilled
             if due and not await self._verdicts.drill(Command(home), self._chance):
+                health = await self._verdicts.ask(home, locked=False)
+                await self._add_copy_if_advised(home, health.advice if health else "")
                 return f"{home} fails it: {self._verdicts.missed!r}"
         return ""
 
