@@ -98,8 +98,8 @@ class SnapshotClaims(Message, frozen=True, array_like=True):
     """Ask which claims of this home's snapshots keep the same versions as these `claims` of its catalog.
 
     `roots` has the block id of each version's root page; of a pack, the claims on all its versions are meant. The
-    reply is `ClaimsOfBatch`, with those behind `after`. Of inherited claims, only those are meant that begin with one of
-    the `batches`; all, if a command of capsa 0.3.0 asks.
+    reply is `ClaimsOfBatch`, with those behind `after`. Of inherited claims, only those are meant that begin with one
+    of the `batches`; all, if a command of capsa 0.3.0 asks.
     """
 
     code = 235
