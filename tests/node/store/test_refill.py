@@ -79,7 +79,7 @@ class Scene:
             raise ProtocolError("A node answered with garbage.")
         return self
 
-    async def fetch(self, block: BlockId) -> Buffer:
+    async def fetch(self, block: BlockId, *, among: Container[NodeId] | None) -> Buffer:
         self.fetched += 1
         return dict(BLOCKS)[block]
 
