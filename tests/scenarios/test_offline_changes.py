@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -10,6 +11,8 @@ from msgspec.structs import replace
 from capsa.client.bin.listing import ask_blocks
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.catalog.versions import number_removed, pick_removed
+from capsa.client.copies.replication import ask_replication, wait_for_census
+from capsa.client.needs.unneeded import ClaimSweeper
 from capsa.client.packs.conflicts import resolve_conflicts
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.moves import Route
@@ -147,6 +150,21 @@ def test_renamed_file_has_one_name_and_can_be_moved_back():
         await empty_bins(circle)
         await mv(client, "renamed", "file")
         assert await client.get_key("file") == DATA
+
+    crossed(mv, check)
+
+
+@pytest.mark.full
+def test_recording_a_rename_leaves_the_release_of_the_compacted_version_to_reconciliation():
+    async def check(client, circle):
+        [successor] = (await view(client)).implicitly_removed
+        await resolve_conflicts(client.files)
+        assert not (await view(client)).implicitly_removed
+        assert (await ask_replication(client.link, [successor.claim]))[successor.claim].claimed
+        notes = SimpleNamespace(read=lambda name: b"", write=lambda name, data: None)
+        await wait_for_census(client.link)
+        await ClaimSweeper(client.files.recorder, notes, []).run()
+        assert (await ask_replication(client.link, [successor.claim]))[successor.claim].released
 
     crossed(mv, check)
 

@@ -54,8 +54,10 @@ async def _record_removals(keys: Sequence[str], transaction: CatalogTransaction)
     entries, ended = list[Entry](), list[ClaimId]()
     for view in (await transaction.before.look_up_all(keys)).values():
         for version in view.implicitly_removed:
-            entries += removal_entries(transaction, len(entries), view.key, [version], unlisted=view.has_moved(version))
-            ended.append(version.claim)
+            has_moved = view.has_moved(version)
+            entries += removal_entries(transaction, len(entries), view.key, [version], unlisted=has_moved)
+            if not has_moved:  # else it may be the renamed file's only remote copy: reconciliation checks that
+                ended.append(version.claim)
     if entries:
         await transaction.publish(entries, ended=ended)
 

@@ -252,7 +252,7 @@ class SnapshotService:
                 if old.device == here:  # another's would count as forgotten then (`was_forgotten`)
                     await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
                 continue
-            if moved and await self._loses_copies(whole, old):
+            if moved is not _NONE_MOVED and await self._loses_copies(whole, old):
                 raise _kept_as_it_is()
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
