@@ -384,7 +384,8 @@ class Loss(Struct, frozen=True):
     cannot be read.
 
     `others` are the last copies of other members' files; there may be more unless `others_counted`.
-    `offloaded_short` files want more copies than other computers stay.
+    `offloaded_short` files want more copies than other computers stay. Of `metadata` blocks, which open the catalog and
+    the snapshots, no node that stays and answers has a copy.
     """
 
     nodes: tuple[Peer, ...]
@@ -402,6 +403,7 @@ class Loss(Struct, frozen=True):
     others: tuple[LastCopies, ...] = ()
     others_counted: bool = False
     offloaded_short: int = 0
+    metadata: int = 0
 
     @property
     def endangered(self) -> int:
@@ -410,8 +412,8 @@ class Loss(Struct, frozen=True):
 
     @property
     def safe(self) -> bool:
-        """Whether every file and version of this owner would certainly survive."""
-        return not self.endangered
+        """Whether every file, version and snapshot of this owner would certainly survive."""
+        return not self.endangered and not self.metadata
 
 
 class Invitation(Struct, frozen=True):

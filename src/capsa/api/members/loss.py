@@ -25,7 +25,9 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
+from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import NodeId, format_id
+from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, UnknownKindError
 
 _NAMED_MAX: Final = 8
@@ -82,7 +84,19 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
     out_of_reach = needed.select(needed.pages.out_of_reach)
     unlisted = len({*contents.gaps, *(one.device for one in out_of_reach)})
-    return replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=unlisted)
+    loss = replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=unlisted)
+    return replace(loss, metadata=await _count_last_metadata(needed, nodes))
+
+
+async def _count_last_metadata(needed: NeededData, nodes: Collection[NodeId]) -> int:
+    """Return how many blocks of metadata are on these nodes, and on no other that answers."""
+    count = 0
+    async for blocks in abatched((need.block async for need in needed.everything() if need.version is None), LIST_MAX):
+        going, staying = set[int](), set[int]()
+        for line in (await needed.link.ask(Holders(tuple(blocks)), HoldersReply)).nodes:
+            (going if line.node in nodes else staying).update(line.indexes)
+        count += len(going - staying)
+    return count
 
 
 async def try_to_foresee(

@@ -31,6 +31,9 @@ def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
         loss.unknown and f"Not known: {count_of(loss.unknown, what)} whose other copies are on nodes that are offline.",
         loss.names and f"Among them: {', '.join(map(safe_line, loss.names))}.",
         loss.unlisted and f"Not known: the newest files of {count_of(loss.unlisted, 'computer')} of yours.",
+        loss.metadata
+        and not loss.endangered
+        and "No other computer that answers has a part of your catalog or of a snapshot. Run 'capsa repair' first.",
         loss.others and f"Of other members' files, no other computer that answers has {', '.join(others)}.",
         loss.offloaded_short
         and f"Too few other computers stay for all copies of {count_of(loss.offloaded_short, 'offloaded file')}. "

@@ -14,6 +14,7 @@ export function lossLines(loss) {
     loss.unknown && `For ${count(loss.unknown, "file")} nobody can tell now: other copies are on computers that are off.`,
     loss.names.length && `Among them: ${loss.names.join(", ")}.`,
     loss.unlisted && `Not known: the newest files of ${count(loss.unlisted, "computer")} of yours.`,
+    loss.metadata && !endangered(loss) && "No other computer that is on has a part of your catalog or of a snapshot, so files or earlier days could not be opened.",
     loss.others.length && `Of other people's files, no other computer that is on has ${loss.others.slice(0, 8).map((one) => `${size(one.size)} of ${one.name}'s`).join(", ")}.`,
     loss.offloaded_short && `Too few other computers stay for all copies of ${count(loss.offloaded_short, "offloaded file")}. Invite another person.`,
   ].filter(Boolean);
@@ -30,7 +31,7 @@ export function tellLoss(house, loss, here) {
   told.push(...lossLines({ ...loss, lost: 0 }));
   if (loss.one_copy) told.push(`${count(loss.one_copy, "file")} would have a single copy left, until new ones are made.`);
   else if (loss.fewer) told.push(`${count(loss.fewer, "file")} would have fewer copies, until new ones are made.`);
-  const back = !endangered(loss) ? "everything" : loss.lost + loss.unknown < loss.files && "the rest";
+  const back = !endangered(loss) && !loss.metadata ? "everything" : loss.lost + loss.unknown < loss.files && "the rest";
   if (back && house.nodes.some((node) => node.node === here)) told.push(`This computer's keys would be gone, too: your 24 recovery words bring ${back} back.`);
   return told.flatMap((one) => [one, " "]);
 }
