@@ -8,12 +8,16 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.restore import restore_folder
 from capsa.api.backup.run import BackupOrder, back_up
+from capsa.api.health.verdict import ask_health
+from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.gets.spool import Spool
 from capsa.core.schedule import DAY, FolderRule
+from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.world import simulate
@@ -336,3 +340,42 @@ def test_the_proof_of_a_holder_that_no_longer_has_the_block_does_not_count(among
         await net.visit("cat")
         await net.switch_off("cat")
         await net.check_content()
+
+
+@pytest.mark.parametrize("restores_again", [False, full(True)])
+def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, restores_again):
+    @among()
+    async def story(net):
+        async def back_up_restored():
+            rule = FolderRule(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
+            return await net.at("new", back_up, BackupOrder(rule))
+
+        async def status():
+            await net.at("new", ask_health)
+            await asyncio.sleep(20)
+            return (await net.at("new", ask_health)).sentence
+
+        await net.visit("ben")
+        await net.back_up_folder({"thesis": 5000})
+        await net.visit("cat")
+        await net.back_up_folder({"thesis": 6000, "letter": 3000})
+        last = (await net.at("ann", find_snapshots))[-1].id
+        await net.lose_ann("ben")
+        await net.at("new", replace_computer, "ann")
+        done = await net.restore("new")
+        assert (done.restored, done.unasked) == (1, ("cat",))
+        if not restores_again:
+            assert (await back_up_restored()).late is None
+        net.circle.start("cat")
+        await asyncio.sleep(90)
+        if restores_again:
+            assert not (await net.restore("new", overwrite=True)).unasked
+        else:
+            assert f"Snapshot {last[:8]} of the computer that this one replaces" in await status()
+            assert (await back_up_restored()).late.id == last
+            await net.restore("new", at=last, overwrite=True)
+            await net.at("new", confirm_changes, "docs")
+        net.check_restored()
+        assert (await back_up_restored()).late is None
+        assert last not in [one.id for one in await net.at("new", find_snapshots)]
+        assert "safe at" in await status()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import os
 import shutil
 from contextlib import suppress
@@ -22,6 +23,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
+from capsa.api.publications.sharing import share
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
@@ -273,6 +275,50 @@ def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(
 
 
 @pytest.mark.full
+@pytest.mark.full
+def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
+    @among(capacity=14_000_000)
+    async def story(net):
+        net.docs.mkdir()
+        (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs", movable=True), may_snapshot=False))
+        (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
+        await net.back_up(forget=LAST)
+        assert await net.held_by_ben() > 10_000_000
+        (net.docs / "thesis").rename(net.docs / "final")
+        await net.back_up(forget=LAST)
+        await asyncio.sleep(100)
+        assert await net.held_by_ben() > 10_000_000
+        await net.switch_off("ben")
+        net.circle.change("ben", capacity=100_000_000)
+        await net.switch_on("ben")
+        await net.at("ann", repair_copies)
+        await net.back_up(forget=LAST)
+        assert await net.version("thesis") is None
+
+
+@pytest.mark.parametrize("name", ["thesis", full("film.mov")])
+def test_no_rule_ends_a_shared_cap(among, name):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        (net.docs / name).write_bytes(net.world.chance.randbytes(200_000 if name == "thesis" else 10_000_000))
+        await net.back_up(forget=LAST)
+        await net.at("ann", share, (f"docs/{name}",))
+        shared = await net.version(name)
+        assert bool(shared.packing) == (name == "thesis")
+        net.write(**{name: 3000})
+        assert (await net.back_up(forget=LAST)).forgotten == 1
+        await net.at("ann", compact)
+        await net.held_by_ben()
+
+        async def read(home):
+            await home.reader().read(await home.reader().open(shared.cap), content := io.BytesIO())
+            return len(content.getvalue())
+
+        assert await net.at("ben", read) == shared.size
+
+
 def test_a_damaged_snapshot_with_copies_does_not_give_way_to_one_without(among):
     @among(capacity=300_000)
     async def story(net):
@@ -299,7 +345,8 @@ def test_a_backup_between_two_tries_of_a_restore_takes_nothing_from_it(among):
             await net.at("ann", restore_folder, "docs", None, {})
         await net.switch_on("ben")
         assert not (await net.back_up(local_copy="no", forget=LAST)).forgotten
-        await net.at("ann", restore_folder, "docs", None, {})
+        done = await net.at("ann", restore_folder, "docs", None, {})
+        assert done.continued and done.newer.id != first == done.snapshot.id
         assert _read(net.docs) == net.shown[first]
         assert (await net.back_up(local_copy="no", forget=LAST)).forgotten == 2
 
@@ -409,6 +456,83 @@ def test_a_folder_whose_permissions_are_lost_is_restored_as_private_and_can_be_s
         assert (await net.health()).safety == "safe"
 
 
+def test_a_put_stores_a_file_again_that_a_read_found_to_be_lost(among):
+    @among()
+    async def story(net):
+        net.write(mailbox=200_000)
+        put = partial(net.at, "ann", put_folder, net.docs, None, {}, exclude=(), progress=ignore_progress)
+        await put()
+        await net.rot((await net.version("mailbox")).root)
+        assert not await net.can_read("ann", "docs/mailbox")
+        await put()
+        assert await net.can_read("ann", "docs/mailbox")
+
+
+def test_a_backup_that_finds_a_loss_by_itself_repairs_earlier_snapshots_and_the_status(among):
+    @among()
+    async def story(net):
+        net.write(mailbox=200_000)
+        await net.back_up(local_copy="no")
+        await net.rot(pack := (await net.version("mailbox")).root)
+        with pytest.raises(NotFoundError):  # only Ben's node knows of the damage
+            await net.at("ben", lambda home: home.link.fetch(pack))
+        await net.at("ann", lambda home: home.files().journal.forget(["docs/mailbox"]))  # as for a recent file
+        net.write(note=3000)
+        assert (await net.back_up(local_copy="no")).repaired
+        await net.check_restores()
+        assert not (await net.at("ann", lambda home: ask_summary(home.link))).suspects_loss
+
+
+@pytest.mark.full
+def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch):
+    monkeypatch.setattr(verdict, "_QUICK_ENTRIES_MAX", 1)
+
+    @among()
+    async def story(net):
+        async def release(home):
+            needed = await NeededData.open(home.link, await home.contents())
+            claims = [need.claim async for _, need in needed.versions([KeyRange.only("docs/photo")])]
+            await home.files().recorder.release(claims)
+
+        net.write(note=3000, photo=100_000)
+        await net.back_up()
+        await net.health()
+        await net.at("ann", release)
+        await net.put("ann", "other", 100)
+        assert (await net.at("ann", verify_and_count)).verification.lacking == ("docs/photo",)
+        assert (await net.at("ann", verdict.assess)).verdict.safety != "safe"
+        await net.back_up()
+        assert not (await net.at("ann", verify_and_count)).missing
+        assert (await net.at("ann", verdict.assess)).verdict.safety == "safe"
+
+
+def test_what_if_counts_the_metadata_that_opens_a_snapshot(among):
+    @among()
+    async def story(net):
+        net.write(thesis=20_000)
+        await net.back_up()
+        assert (await net.at("ann", predict, ["ann"])).safe
+        [stored] = await net.at("ann", find_snapshots)
+        await net.rot(stored.record.listing.id, "ben")
+        loss = await net.at("ann", predict, ["ann"])
+        assert (loss.lost, loss.metadata, loss.safe) == (0, 1, False)
+
+
+def test_a_catalog_that_is_lost_everywhere_is_named_with_the_way_to_recover(among):
+    @among()
+    async def story(net):
+        async def root(home):
+            return (await home.contents()).roots[home.home.node].id
+
+        net.write(thesis=20_000)
+        await net.back_up()
+        await net.rot(await net.at("ann", root))
+        with pytest.raises(NotFoundError, match="part of your catalog") as raised:
+            await net.back_up()
+        health = await net.health()
+        assert health.sentence.startswith(raised.value.message) and "recover --replaces" in health.advice
+
+
 def test_a_damaged_local_copy_is_not_counted_until_it_is_repaired(among):
     @among()
     async def story(net):
@@ -456,7 +580,7 @@ def test_a_holder_that_is_offline_makes_nothing_count_as_lost(among):
         stored = await net.version("mailbox")
         await net.switch_off("ben")
         await net.at("ann", make_snapshot)  # its claims have no receipts
-        await net.at("ann", lambda home: home.files().journal.forget_fingerprints(["docs/mailbox"]))
+        await net.at("ann", lambda home: home.files().journal.forget(["docs/mailbox"]))
         await net.back_up(local_copy="no")
         assert await net.version("mailbox") == stored and not await net.damaged()
         assert (await net.health()).safety == "working"

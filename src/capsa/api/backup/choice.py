@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.node_status import ask_status
+from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.snapshots.listing import find_unreadable
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
@@ -22,6 +22,7 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.record import SHARED
+from capsa.core.text.quantities import join
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 NAMED_MAX: Final = 10
@@ -58,6 +59,19 @@ async def choose_snapshot(
         later = [one for one in unreadable if one.created >= chosen.created]
         return chosen, later[-1] if later else None if chosen is ordered[0] else ordered[0]
     return None, unreadable[-1] if unreadable else None
+
+
+async def find_unasked(connection: HomeConnection, snapshot: StoredSnapshot) -> tuple[str, ...]:
+    """Name the members that this computer has never reached, and that may have a later backup of another computer."""
+    if snapshot.maker == connection.home.node:
+        return ()
+    silent = (line for line in await ask_peers(connection.link) if line.state != "alive" and line.seen_seconds_ago < 0)
+    return tuple(sorted({line.name for line in silent if line.node != snapshot.maker}))
+
+
+def describe_unasked(names: Sequence[str]) -> str:
+    """Say what the result of `find_unasked` means."""
+    return f"This computer has not reached {join(names)} yet. If a later backup is found there, its status will say so."
 
 
 async def last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:

@@ -14,7 +14,7 @@ from typing import Final, TypedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.backup.choice import choose_snapshot
+from capsa.api.backup.choice import choose_snapshot, find_unasked
 from capsa.api.backup.comparison import DiskComparison
 from capsa.api.backup.ownership import last_backup
 from capsa.api.backup.visits import (
@@ -34,6 +34,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, doubt_about, find_place, key_at, local, note_place, without_links
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, StoredFile
+from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.snapshots.point_in_time import When, look_back
@@ -47,6 +48,7 @@ from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.jobs import Job, Progress, PutOptions, ignore_progress
 from capsa.client.puts.walk import job_at, shown
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.files.restore_paths import RestorePath, Selection
@@ -110,6 +112,10 @@ class RestoreSummary(Struct):
     """Why the first one failed."""
     saved: str = ""
     lacking: dict[str, int] = {}
+    continued: bool = False
+    """Whether this continues an unfinished restore, and so passes over the `newer` backups that were made since."""
+    unasked: tuple[str, ...] = ()
+    """The members that may have a later backup: this computer has never reached them."""
 
 
 async def restore_folder(
@@ -179,6 +185,8 @@ async def restore_folder(
             raise
     if target is None and kept is None and snapshot and snapshot.prefix == key:
         note_place(root, str(path), key)
+    if snapshot and snapshot.prefix == key and snapshot.maker != connection.home.node and options.get("at") is None:
+        note_continued_from(root, snapshot)
     return done
 
 
@@ -191,9 +199,11 @@ async def _plan(
     showing = [one for one in snapshots if shows(one, key)]
     path = _find_origin(root, key, typed, showing) if target is None else Path(target) / name_of(last_part(key))
     waiting = read_waiting(root, connection.clock.now()).get(restore_name(key, path))
+    since: list[StoredSnapshot] = []
     if waiting and options.get("at") is None and find_place(root, path):  # later backups show it half restored
         here = connection.home.node
-        showing = [one for one in showing if not (one.maker == here and one.run and one.run.lamport >= waiting.lamport)]
+        since = [one for one in showing if one.maker == here and one.run and one.run.lamport >= waiting.lamport]
+        showing = [one for one in showing if one not in since]
     then, snapshot, newer = await _look_back(connection, key, options.get("at"), showing)
     if options.get("wait") and snapshot and newer and await _may_be_offline(connection, key, newer):
         then, snapshot, newer = with_fields(connection, view=open_snapshot(connection.link, newer)), newer, None
@@ -204,7 +214,10 @@ async def _plan(
         )
     done = RestoreSummary(key, str(path.absolute()), Snapshot.of(snapshot) if snapshot else None, covered=then.covered)
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
+    newer, done.continued = next(iter(newest_first(since)), newer), bool(since)
     done.newer = Snapshot.of(newer) if newer else None
+    if snapshot and options.get("at") is None:
+        done.unasked = await find_unasked(connection, snapshot)
     files = 0
     async for version in selected(await then.shown(), Selection(key)):  # all, so that the node has every page
         files += not version.is_folder_metadata

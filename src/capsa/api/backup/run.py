@@ -35,10 +35,12 @@ from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
-from capsa.api.snapshots.listing import Snapshot
+from capsa.api.snapshots.late import find_late_backups
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.client.batches import abatched
 from capsa.client.copies.replication import glance_at_summary
+from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.client.snapshots.lookup import StoredSnapshot
@@ -97,6 +99,8 @@ class BackupSummary(Struct):
     """The computers that have no space for the missing copies."""
     repaired: bool = False
     """Whether the run repaired earlier snapshots, or renewed claims."""
+    late: Snapshot | None = None
+    """A backup by the computer that this one replaces, which is later than the one that was restored."""
 
     @property
     def exit_code(self) -> int:
@@ -212,7 +216,7 @@ class _Run:
         return done
 
     async def _look_for_losses(self, last: StoredSnapshot | None) -> None:
-        """Find out whether this run may have something to repair; if so, lost files are read again."""
+        """Find out whether this run may have something to repair."""
         summary = await glance_at_summary(self._connection.link)
         if summary.suspects_loss and summary.current is None:
             await count_needed(self._connection)
@@ -321,6 +325,8 @@ class _Run:
             await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()
+        if done.stored and not (self._suspects_loss or self._has_old_damage):  # storing may have revealed a loss
+            self._suspects_loss = (await glance_at_summary(connection.link)).suspects_loss
         if self._suspects_loss or (self._has_old_damage and (done.stored or order.by_hand)):
             done.repaired = await renew_claims(connection) > 0  # first, since the new snapshot builds on the last one
         if rule.mirror and tally.unshown:
@@ -338,6 +344,8 @@ class _Run:
         is_left = done.failed or done.busy or done.away or done.remote or done.left_undone
         if rest is not None and last is not None and done.copies == rest.copies and not is_left:
             await rest.note(last.id)
+        late = await find_late_backups(connection, await find_snapshots(connection))
+        done.late = next((Snapshot.of(one) for one in late if one.prefix == rule.key), None)
         if rule.forget and done.snapshot:
             with suppress(CapsaError):  # the next snapshot is another chance
                 forgotten = await forget_snapshots(
@@ -348,7 +356,7 @@ class _Run:
             done.left_undone = ""
             await self._follow_deletions(partial(asyncio.sleep, 0))
         with suppress(CapsaError):  # the next backup is another chance
-            if self._suspects_loss:
+            if self._suspects_loss or done.repaired:
                 await release_claims(connection)  # those of the lost versions that were replaced
                 await count_needed(connection)
             await reconcile_if_due(connection)
@@ -380,8 +388,9 @@ class _Run:
             await self._look_for([view for view in views if view.current])
         await self._show_all()
         needed = await NeededData.open(self._connection.link, await self._connection.contents())
+        gate = ReleaseGate(needed)
         async for views in abatched(needed.contents.scan_folder(key), LIST_MAX):
-            if waiting := await find_waiting(needed, views):
+            if waiting := await find_waiting(gate, views):
                 raise CopiesPendingError(len(waiting))
 
     async def _look_for(self, views: Sequence[KeyView]) -> None:

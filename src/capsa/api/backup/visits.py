@@ -14,6 +14,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.recovery import OWN_FILES
 from capsa.client.gets.prefetch import Prefetcher
 from capsa.client.gets.restore import selected
 from capsa.client.gets.spool import Spooled
@@ -42,7 +43,6 @@ OnWait: TypeAlias = Callable[[Sequence[str]], None]
 OnPrefetch: TypeAlias = Callable[[Path, bool], None]
 """Called before blocks are fetched into a folder, with whether they are all of the owner's blocks."""
 
-_RECORDS_PREFIX: Final = ".capsa-"
 _POLL_SECONDS: Final = 2.0
 _POLLS_MAX: Final = 300
 """After so many polls a restore tries again although no node came: a transfer may have failed, or space be free."""
@@ -191,7 +191,7 @@ class HolderVisits:
 
     async def _keep_records(self) -> None:
         """Have the node keep the records of snapshots and schedules: the next run needs them, too."""
-        views = (await self._connection.contents()).scan_all(_RECORDS_PREFIX)
+        views = (await self._connection.contents()).scan_all(OWN_FILES)
         async for roots in abatched((entry.root async for view in views for entry in view.snapshots), LIST_MAX):
             await self._connection.link.ask(Gather(tuple(roots)), Gathered)
 

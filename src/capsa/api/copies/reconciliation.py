@@ -35,9 +35,9 @@ _log = logging.getLogger(__name__)
 async def verify_and_count(
     connection: HomeConnection, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
-    """Do as `verify_copies`, and have the health status name what was found to be lost."""
+    """Do as `verify_copies`, and correct the health status if that differs from what was found."""
     report = await verify_copies(connection, key, deep=deep, **observers)
-    if report.lost or report.damaged_snapshots:
+    if report.missing or report.damaged_snapshots or (await glance_at_summary(connection.link)).suspects_loss:
         await count_needed(connection)
     return report
 

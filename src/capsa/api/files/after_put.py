@@ -20,7 +20,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.catalog.removal import Removed
 from capsa.client.files.disk_paths import status_of
-from capsa.client.needs.releases import check_release
+from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
@@ -144,10 +144,10 @@ class Mirror:
         except CapsaError as error:
             message = f"No snapshot could be finished, so nothing was taken out of the view: {error.message}"
             raise from_wire(error.kind, message, error.hint) from None
-        needed = await NeededData.open(self._files.recorder.link, await self._files.catalog.contents())
+        gate = ReleaseGate(await NeededData.open(self._files.recorder.link, await self._files.catalog.contents()))
         waiting = set[str]()
         for mirror, most in zip(self._mirrors, going, strict=True):
-            async for removed in _remove(mirror, most, needed, waiting):
+            async for removed in _remove(mirror, most, gate, waiting):
                 yield removed
         if waiting:
             raise CopiesPendingError(len(waiting))
@@ -177,10 +177,10 @@ class Mirror:
             going.append(gone)
 
 
-async def find_waiting(needed: NeededData, views: Sequence[KeyView]) -> set[str]:
-    """Return the keys that cannot be removed yet: a snapshot that shows one of their versions lacks its copies."""
+async def find_waiting(gate: ReleaseGate, views: Sequence[KeyView]) -> set[str]:
+    """Return the keys that cannot be removed yet: a snapshot or a renamed file needs their copies."""
     versions = [version for view in views for version in view.versions]
-    waiting = (await check_release(needed, versions)).waiting if versions else set()
+    waiting = (await gate.check(versions)).waiting if versions else set()
     return {version.key for version in versions if version.claim in waiting}
 
 
@@ -195,7 +195,7 @@ class CopiesPendingError(UnreachableError):
         )
 
 
-async def _remove(mirror: FolderMirror, most: int, needed: NeededData, waiting: set[str]) -> AsyncIterator[Removed]:
+async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: set[str]) -> AsyncIterator[Removed]:
     """Look again, since a snapshot takes its time, and remove at most so many keys; note those that are `waiting`."""
     left = most
     async for share in mirror.shares():
@@ -205,7 +205,7 @@ async def _remove(mirror: FolderMirror, most: int, needed: NeededData, waiting: 
                 f"More files vanished from {shown(mirror.folder.folder)} meanwhile: the rest stays.",
                 "Run the command again.",
             )
-        waiting |= await find_waiting(needed, share.gone)
+        waiting |= await find_waiting(gate, share.gone)
         async for removed in mirror.remove([view for view in share.gone if view.key not in waiting]):
             if not isinstance(removed.error, SurpriseError):  # another command changed it, and it stays
                 yield removed

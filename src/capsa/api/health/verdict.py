@@ -21,8 +21,9 @@ from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
+from capsa.api.snapshots.late import check_late_backups
 from capsa.client.catalog.cache import CatalogCache
-from capsa.client.catalog.current import ask_heads, find_missing_roots
+from capsa.client.catalog.current import CatalogLostError, ask_heads, find_missing_roots
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
 from capsa.core.catalog.heads import Head
@@ -126,10 +127,9 @@ async def assess(connection: HomeConnection, patience: float | None = PATIENCE_S
 
 
 async def _assess(connection: HomeConnection, patience: float | None) -> Assessment:
-    link, home, mark = connection.link, connection.home, connection.link.gaps.mark
-    summary, keys = await _count(connection, patience), None
+    link, home, locked, keys = connection.link, connection.home, connection.opened is None, None
+    summary, findings = await _count(connection, patience)
     status, now = await ask_status(link), connection.clock.now()
-    findings, locked = check_gaps(link.gaps.since(mark)), connection.opened is None
     heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or summary is None else []
     if summary is None:
         summary = _guess_summary(connection, status, heads, findings)
@@ -138,6 +138,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     check = partial(check_backups, home, keys, now, serving=status.serving)
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
+    findings += check_late_backups(home.root)
     findings += check_drills(drills := read_drills(home.root))
     findings += watch.findings() if (watch := read_watch(home.root)) else []
     peers = await ask_peers(link) if status.suspect or status.gone else ()
@@ -148,26 +149,34 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     return Assessment(verdict, facts, keys, moment_if(drills.passed))
 
 
-async def _count(connection: HomeConnection, patience: float | None) -> GradeSummary | None:
-    """Return the summary, with a new count if one is due; None if the node is too old. Notes the catalog's gaps."""
-    link, home, summary = connection.link, connection.home, None
+async def _count(connection: HomeConnection, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:
+    """Return the summary, with a new count if one is due, and what is wrong with the catalog.
+
+    The summary is None if the node is too old.
+    """
+    link, home, mark = connection.link, connection.home, connection.link.gaps.mark
+    summary, lost = None, list[Finding]()
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
-    with suppress(CapsaError, TimeoutError):  # then the claims decide
+    try:
         async with asyncio.timeout(patience) as limit:
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
-                return summary
-            contents = await connection.contents()
-            with suppress(CapsaError):  # then the last list holds
-                await refresh_backups(connection, contents)
-            if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
-                if patience is not None and summary.entries > _QUICK_ENTRIES_MAX:
-                    limit.reschedule(loop_time() + patience * summary.entries / _QUICK_ENTRIES_MAX)
-                await look_for_changes(connection, contents)
-                await count_files(link, contents, summary, connection.entropy, connection.clock.now())
-                return await ask_summary(link)
-    return summary
+            else:
+                contents = await connection.contents()
+                with suppress(CapsaError):  # then the last list holds
+                    await refresh_backups(connection, contents)
+                if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
+                    if patience is not None and summary.entries > _QUICK_ENTRIES_MAX:
+                        limit.reschedule(loop_time() + patience * summary.entries / _QUICK_ENTRIES_MAX)
+                    await look_for_changes(connection, contents)
+                    await count_files(link, contents, summary, connection.clock.now())
+                    summary = await ask_summary(link)
+    except CatalogLostError as error:
+        lost.append(Finding("catalog", Level.ERROR, error.message, error.hint))
+    except (CapsaError, TimeoutError):
+        pass  # the claims decide
+    return summary, [*lost, *check_gaps(link.gaps.since(mark))]
 
 
 def _is_worth_counting(summary: GradeSummary, connection: HomeConnection) -> bool:

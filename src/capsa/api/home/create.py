@@ -269,7 +269,7 @@ async def _count_once(connection: HomeConnection) -> None:
                 if not (summary := await ask_summary(connection.link)).searching:
                     break
             contents = await connection.contents()
-            await count_files(connection.link, contents, summary, connection.entropy, connection.clock.now())
+            await count_files(connection.link, contents, summary, connection.clock.now())
 
 
 def _warnings(recovered: Recovered, roster: Roster) -> tuple[str, ...]:

@@ -43,8 +43,7 @@ async def share(
     else:
         version = pick(await find_view(contents, (key,)), None)
         if (kind := version.kind) is Kind.FILE:
-            if version.packing:
-                version = await connection.files().catalog.pin(version)
+            version = await connection.files().catalog.pin(version)
             return SharedKey(key, format_cap(version.cap), folder=False)
     what = f"{key} is a {kind.name.lower()}"
     if folders:

@@ -25,6 +25,7 @@ from capsa.api.schedule.status import (
     read_records,
     settings_record,
 )
+from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
@@ -101,7 +102,8 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     records = await read_settings_records(connection.link, contents, devices)
     settled = {mark for record in records.values() for mark in record.settled}
     records[home.node] = settings_record(home.root, home.node, settings_or_defaults(home.root), now)
-    snapshots = [one for one in await find_snapshots(connection) if not one.name and is_sound(one.prefix)]
+    await find_late_backups(connection, snapshots := await find_snapshots(connection))
+    snapshots = [one for one in snapshots if not one.name and is_sound(one.prefix)]
     records |= {device: _guessed(device, snapshots) for device in devices - records.keys()}
     computers = _Computers(home, roster, records, snapshots, now)
     newest_first = sorted(records.values(), key=lambda record: (-record.written, record.device))

@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.backup.choice import NAMED_MAX, Later, find_later, last_whole
+from capsa.api.backup.choice import NAMED_MAX, Later, describe_unasked, find_later, find_unasked, last_whole
 from capsa.api.backup.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
@@ -30,6 +30,7 @@ from capsa.api.schedule.backups import (
     store_settings,
 )
 from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -123,7 +124,10 @@ async def _plan_restore(
     files = size = 0
     async for version in selected(contents, Selection(key)):
         files, size = files + (not version.is_folder_metadata), size + version.size
-    done = replace(done, files_total=files, size_total=size, notes=tuple(_choice_notes(backup, snapshot, later)))
+    notes = list(_choice_notes(backup, snapshot, later))
+    if snapshot and (unasked := await find_unasked(connection, snapshot)):
+        notes.append(describe_unasked(unasked))
+    done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
     return (contents, done), Choice.FALLBACK if snapshot and snapshot is not backup.snapshots[0] else Choice.NEWEST
 
 
@@ -162,6 +166,8 @@ async def resume_backup(
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
         used = add_folder(root, rule, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found)
+    if continued := snapshot or next(iter(backup.snapshots), None):
+        note_continued_from(root, continued)
     if rules:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
         fate = (

@@ -1,4 +1,6 @@
 """Snapshots: `create` them, get a `listing`, `forget` them, and read or compare files as of a `point_in_time`.
 
+Keep rules spare those that unfinished `restores` need, and the `late` backups of replaced computers.
+
 May use, of the packages beside it: `home`.
 """

@@ -14,6 +14,4 @@ async def count_needed(connection: HomeConnection) -> None:
     """Grade all needed data: the node remembers the result, and the next backup stores lost files again."""
     with suppress(UnknownKindError):
         summary = await ask_summary(connection.link)
-        await count_files(
-            connection.link, await connection.contents(), summary, connection.entropy, connection.clock.now()
-        )
+        await count_files(connection.link, await connection.contents(), summary, connection.clock.now())

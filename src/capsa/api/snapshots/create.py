@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.late import find_late_backups, note_continued_from
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.snapshots.maker import SnapshotService
@@ -44,9 +45,13 @@ async def make_snapshot(
 
 
 async def unpin(connection: HomeConnection, key: str) -> None:
-    """Let the rules forget this computer's pinned snapshots of a folder and of those in it; of all, without a key."""
-    own = (one for one in await find_snapshots(connection) if (one.name, one.device) == (PINNED, connection.home.node))
-    if pinned := [one for one in own if not key or f"{one.prefix}/".startswith(f"{key}/")]:
+    """Let the rules forget the pinned snapshots and late backups of a folder and of those in it; without a key, all."""
+    snapshots = await find_snapshots(connection)
+    meant = [one for one in snapshots if not key or f"{one.prefix}/".startswith(f"{key}/")]
+    for late in await find_late_backups(connection, snapshots):
+        if late in meant:
+            note_continued_from(connection.home.root, late)
+    if pinned := [one for one in meant if (one.name, one.device) == (PINNED, connection.home.node)]:
         async with snapshot_service(connection) as service:
             await service.rename(pinned, "")
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.api.snapshots.restores import read_waiting
@@ -85,9 +86,10 @@ async def forget_snapshots(
         judged = judge()
         if not all(one.reasons for one in judged):
             judged = judge(copies=await _estimate_copies(connection, chosen))
-        restoring = {one.snapshot for one in read_waiting(connection.home.root, now).values()}
+        spared = {one.snapshot: "being restored" for one in read_waiting(connection.home.root, now).values()}
+        spared |= {one.id: "never restored" for one in await find_late_backups(connection, found)}
         judged = [
-            replace(one, reasons=one.reasons or ("being restored",)) if one.snapshot.id in restoring else one
+            replace(one, reasons=one.reasons or (spared[one.snapshot.id],)) if one.snapshot.id in spared else one
             for one in judged
         ]
     kept = {one.snapshot.id for one in judged if one.reasons}  # two computers may have rewritten one snapshot
@@ -95,6 +97,7 @@ async def forget_snapshots(
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
     if going and not preview:
         await _forget(connection, {one.id for one in going}, by_rules=keep is not None)
+        await find_late_backups(connection, [one for one in found if one not in going])  # a forgotten one is not named
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
 

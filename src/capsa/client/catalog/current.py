@@ -44,6 +44,17 @@ class Branch(StrEnum):
     AWAY = "away"
 
 
+class CatalogLostError(NotFoundError):
+    """No node has a page of the catalog. Only a new computer can go on with the rest, and with earlier catalogs."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "A part of your catalog is damaged or lost on every computer.",
+            "If this lasts, stop the node and run 'capsa --home NEW recover --replaces NAME' with this computer's "
+            "name: the new data directory reads the rest, and earlier catalogs.",
+        )
+
+
 class Owner(Struct, frozen=True):
     """The owner of a catalog, and the device that writes it."""
 
@@ -132,6 +143,12 @@ class CurrentContents(Contents):
             self.awaited.add(device)
             self._link.gaps.note(Gap(device, reply.name, reply.revoked))  # readers say so, even if no removal waits
         return not reply.own
+
+    async def _fetch(self, block: BlockId) -> memoryview:
+        try:
+            return await super()._fetch(block)
+        except NotFoundError:
+            raise CatalogLostError from None
 
     def _note(self, gap: Gap) -> None:
         self.gaps[gap.device] = gap

@@ -16,7 +16,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder, Replaced
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.counts import VersionCopies
-from capsa.client.copies.replication import ask_replication, do_all_answer
+from capsa.client.copies.replication import ask_replication, do_all_answer, glance_at_summary
 from capsa.client.copies.verification import prove_each
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
@@ -116,6 +116,13 @@ class Catalog:
         )
         return {copies.version.claim: copies for copies in proven}
 
+    async def find_lost(self, versions: Sequence[VersionEntry]) -> set[str]:
+        """Return the keys of those versions that the node knows to be lost or released. No member is asked."""
+        if not versions or not (await glance_at_summary(self._link)).suspects_loss:
+            return set()
+        known = await ask_replication(self._link, (version.claim for version in versions))
+        return {one.key for one in versions if known[one.claim].grade is Grade.LOST or known[one.claim].released}
+
     async def give_up_released(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
         """Give up those versions whose claims were released, as by a removal in missing pages; return their claims.
 
@@ -154,7 +161,7 @@ class Catalog:
         await self._recorder.transact(add)
 
     async def pin(self, version: VersionEntry) -> VersionEntry:
-        """Record that the cap of a packed version is handed out, so that no computer moves it to another pack.
+        """Record that the cap of a version is handed out: no compaction moves it, and no keep rule removes it.
 
         Returns the version where it lies now: it may have moved since it was looked up.
         """

@@ -20,7 +20,6 @@ from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, 
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED
-from capsa.runtime import Entropy
 
 _DAMAGED_NAMED_MAX: Final = 100
 
@@ -93,13 +92,8 @@ async def grade_snapshots(link: HomeLink, contents: CurrentContents, snapshots: 
     return grading
 
 
-async def count_files(
-    link: HomeLink, contents: CurrentContents, summary: GradeSummary, entropy: Entropy, now: float
-) -> None:
-    """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read.
-
-    Files that are lost are stored again by the next put of their folder, though they have not changed.
-    """
+async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
+    """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read."""
     loop = asyncio.get_running_loop()
     began, files, rest, is_whole = loop.time(), [0] * len(Grade), Grade.SAFE, False
     needed, knows_snapshots = await NeededData.open(link, contents, ()), False
@@ -125,18 +119,9 @@ async def count_files(
                 files[replication.grade] += 1
             else:  # whether a snapshot has lost something is decided below
                 rest = max(rest, min(replication.grade, Grade.UNKNOWN) if need.snapshots else replication.grade)
-        if keys := [need.view.key for need, replication in graded if need.view and _is_lost(replication)]:
-            from capsa.client.puts.journal import Journal  # here, since `status` rarely needs it
-
-            await Journal(link, contents.owner.keys, entropy).forget_fingerprints(keys)
     if not is_whole or needed.unreadable or contents.gaps or contents.awaited:
         rest = max(rest, Grade.UNKNOWN)
     damaged = tuple(one.id for one in grading.damaged[:_DAMAGED_NAMED_MAX])
     only_snapshots = not any(files) and bool(needed.snapshots)
     count = FileCount(tuple(files), Grade.LOST if damaged else rest, summary.marks, int(now), only_snapshots, damaged)
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)
-
-
-def _is_lost(replication: Replication) -> bool:
-    """Whether no computer has a version, or nothing keeps it from being deleted."""
-    return replication.grade is Grade.LOST or replication.released

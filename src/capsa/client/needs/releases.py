@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.client.batches import abatched
-from capsa.client.copies.replication import ask_replication, find_irreplaceable, wait_for_census
+from capsa.client.copies.replication import ask_replication, find_irreplaceable, glance_at_summary, wait_for_census
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
@@ -44,31 +44,61 @@ class ReleaseCheck(Struct, frozen=True):
     """The claims whose data is needed under another claim, which lacks copies that these have."""
 
 
-async def check_release(needed: NeededData, going: Sequence[VersionEntry]) -> ReleaseCheck:
-    """Check the claims of versions that are `going` out of the catalog, or with forgotten snapshots."""
-    claims: defaultdict[object, set[ClaimId]] = defaultdict(set)
-    for version in going:
-        claims[version.key, file_of(version)].add(version.claim)
-    leaving = {version.claim for version in going} - {UNCLAIMED}
-    caps = {version.claim: version.cap for version in going}
-    # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
-    keepers: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
-    devices = set[NodeId]()
-    async for version, need in needed.versions([KeyRange.only(key) for key in sorted({one.key for one in going})]):
-        if need.snapshots or need.claim not in leaving:
-            for old in claims.get((version.key, file_of(version)), ()):
-                if need.snapshots:
-                    keepers[old, None].add(need.claim)
-                if version.cap == caps[old]:
-                    keepers[old, version.cap].add(need.claim)
-                devices.add(need.device)
-    leaving.difference_update(*keepers.values())
-    checked = [(old, *sorted(new)) for (old, _), new in keepers.items() if old in leaving]
-    waiting = await find_irreplaceable(needed.link, checked)
-    if waiting and devices - {needed.contents.owner.device}:
-        await wait_for_census(needed.link)
+class ReleaseGate:
+    """Checks the claims of versions that go out of the catalog, or with forgotten snapshots, batch by batch."""
+
+    def __init__(self, needed: NeededData) -> None:
+        self._needed = needed
+        self._weakest: Mapping[object, tuple[str, ClaimId]] | None = None
+        """By content that lacks copies: the path and the claim of the needed version that has the fewest."""
+
+    async def check(self, going: Sequence[VersionEntry]) -> ReleaseCheck:
+        """Return which claims of these versions may be released."""
+        needed = self._needed
+        claims: defaultdict[object, set[ClaimId]] = defaultdict(set)
+        for version in going:
+            claims[version.key, file_of(version)].add(version.claim)
+        leaving = {version.claim for version in going} - {UNCLAIMED}
+        caps = {version.claim: version.cap for version in going}
+        # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
+        keepers: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
+        devices = set[NodeId]()
+        async for version, need in needed.versions([KeyRange.only(key) for key in sorted({one.key for one in going})]):
+            if need.snapshots or need.claim not in leaving:
+                for old in claims.get((version.key, file_of(version)), ()):
+                    if need.snapshots:
+                        keepers[old, None].add(need.claim)
+                    if version.cap == caps[old]:
+                        keepers[old, version.cap].add(need.claim)
+                    devices.add(need.device)
+        leaving.difference_update(*keepers.values())
+        checked = [(old, *sorted(new)) for (old, _), new in keepers.items() if old in leaving]
+        checked += await self._find_renamed([version for version in going if version.claim in leaving])
         waiting = await find_irreplaceable(needed.link, checked)
-    return ReleaseCheck(leaving - waiting, waiting)
+        if waiting and devices - {needed.contents.owner.device}:
+            await wait_for_census(needed.link)
+            waiting = await find_irreplaceable(needed.link, checked)
+        return ReleaseCheck(leaving - waiting, waiting)
+
+    async def _find_renamed(self, going: Sequence[VersionEntry]) -> list[tuple[ClaimId, ClaimId]]:
+        """Pair the claims of versions with claims that lack copies of the same content under another path.
+
+        A renamed file shares its blocks with the old version, whose claim may be all that keeps them at a full holder.
+        """
+        if going and self._weakest is None:
+            self._weakest = await self._find_weakest()
+        found = ((one, (self._weakest or {}).get(content_of(one))) for one in going)
+        return [(one.claim, other[1]) for one, other in found if other is not None and other[0] != one.key]
+
+    async def _find_weakest(self) -> dict[object, tuple[str, ClaimId]]:
+        needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId]]()
+        if (await glance_at_summary(needed.link)).is_all_replicated:
+            return {}
+        async for need, copies in _find_short(needed.link, (need async for one, need in needed.versions() if one.size)):
+            if version := need.version:
+                rank = copies, -version.lamport, version.key, need.claim
+                weakest[content_of(version)] = min(rank, weakest.get(content_of(version), rank))
+        return {content: (key, claim) for content, (_, _, key, claim) in weakest.items()}
 
 
 async def find_relied_on(
@@ -80,17 +110,23 @@ async def find_relied_on(
     pages, too: until these have their copies, members may fall back on an earlier catalog that names it.
     """
     link, weakest = needed.link, dict[object, tuple[int, ClaimId]]()
-    async for some in abatched(needed.everything(), LIST_MAX):
-        found = await ask_replication(link, (need.claim for need in some))
-        for need in (one for one in some if not found[one.claim].is_complete):
-            rank = found[need.claim].remote if found[need.claim].claimed else -1, need.claim
-            for subject in _subjects_of(need):
-                weakest[subject] = min(rank, weakest.get(subject, rank))
+    async for need, copies in _find_short(link, needed.everything()):
+        rank = copies, need.claim
+        for subject in _subjects_of(need):
+            weakest[subject] = min(rank, weakest.get(subject, rank))
     subjects: list[tuple[ClaimId, object]] = [(claim, _CATALOG) for claim in claims]
     subjects += [(claim, file_of(version)) for claim, version in versions.items()]
     if weakest:
         subjects += [one async for one in _claimed_blocks(link, sorted(claims)) if one[1] in weakest]
     return await find_irreplaceable(link, sorted({(old, weakest[one][1]) for old, one in subjects if one in weakest}))
+
+
+async def _find_short(link: HomeLink, needs: AsyncIterator[Need]) -> AsyncIterator[tuple[Need, int]]:
+    """Yield the needs that lack copies, each with its copies on other computers: -1 if it has no live claim."""
+    async for some in abatched(needs, LIST_MAX):
+        found = await ask_replication(link, (need.claim for need in some))
+        for need in (one for one in some if not found[one.claim].is_complete):
+            yield need, found[need.claim].remote if found[need.claim].claimed else -1
 
 
 def _subjects_of(need: Need) -> Sequence[object]:

@@ -106,6 +106,8 @@ class ChangeDetector:
             else:
                 held.append((job, current))
         known = {} if reread else await self._recall(held)
+        for key in await self._catalog.find_lost([version for job, version in held if job.key in known]):
+            del known[key]
         doubted = (version for job, version in held if contents.partial or job.key not in known)
         released = await self._catalog.give_up_released([*doubted, *unread])
         for job, version in held:

@@ -20,7 +20,6 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import counted_claims
 from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
-from capsa.core.files.names import folders_of
 from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
@@ -173,17 +172,11 @@ class Journal:
         return bool(recalled.indexes)
 
     async def remember_folder(self, key: str, mark: bytes) -> None:
-        """Remember a mark for a folder, until the fingerprint of a file in it is forgotten."""
+        """Remember a mark for a folder, in place of the last one."""
         await self._link.ask(Remember((self._folder_name(key),), (self._hash(mark),)), Done)
 
     def _folder_name(self, key: str) -> bytes:
         return self._hash(key.encode() + _FOLDER_MARK)
-
-    async def forget_fingerprints(self, keys: Sequence[str]) -> None:
-        """Have the next put read the files of these keys, and look for their copies."""
-        for some in batched(sorted({folder for key in keys for folder in (key, *folders_of(key))}), LIST_MAX):
-            await self._link.ask(ForgetFiles(tuple(map(self._folder_name, some))), Done)
-        await self._link.ask(ForgetFiles(tuple(self._hash(key.encode()) for key in keys)), Done)
 
     async def forget_origins(self, origins: Sequence[Origin]) -> None:
         """Forget that files were found at these places, or restored to them."""

@@ -13,7 +13,7 @@ from typing import Final
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.removal import VERSIONS_MAX, removal_entries
 from capsa.client.copies.replication import find_irreplaceable
-from capsa.client.needs.releases import check_release
+from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.listings import Notes
 from capsa.client.snapshots.lookup import StoredSnapshot
@@ -21,6 +21,7 @@ from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
+from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
@@ -47,10 +48,12 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
 
 
 def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
-    """Return those versions of a key that may go: not the current one, a retained one, or one that came by S3."""
+    """Return those versions of a key that may go: not the current one, nor one that is retained, shared or S3's."""
     moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
     shown = (one for one in view.versions[1:] if one.dot in dots or one.id in moved)
-    return [one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS]
+    return [
+        one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS and not is_shared(view, one)
+    ]
 
 
 class EarlierVersions:
@@ -60,6 +63,7 @@ class EarlierVersions:
         self._recorder = recorder
         self._notes = notes
         self._staying = staying
+        self._gate = ReleaseGate(staying)
 
     async def remove(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> None:
         """Remove those of these versions, which come by key, that are `superseded`: into the bin."""
@@ -81,7 +85,7 @@ class EarlierVersions:
         for some in batched(versions, VERSIONS_MAX):
             dots, views = {one.dot for one in some}, await self._staying.contents.look_up_all(one.key for one in some)
             going = [one for view in views.values() for one in superseded(view, dots, now)]
-            free = (await check_release(self._staying, going)).free
+            free = (await self._gate.check(going)).free
             if by_rules:
                 free -= await find_irreplaceable(
                     self._recorder.link, [_with_newer(views[one.key], one) for one in going]

@@ -17,7 +17,7 @@ from capsa.client.catalog.current import Branch
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.removal import VERSIONS_MAX
 from capsa.client.copies.replication import ask_replication
-from capsa.client.needs.releases import check_release
+from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.listings import claims_in
 from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, read_snapshots
@@ -148,14 +148,14 @@ class Forgetter:
 
     async def _end_forgotten(self, snapshots: Sequence[StoredSnapshot], needed: NeededData) -> list[StoredSnapshot]:
         """Release the claims of forgotten snapshots. Those with a claim that has to wait keep their pages till then."""
-        link, waiting = self._recorder.link, 0
+        link, gate, waiting = self._recorder.link, ReleaseGate(needed), 0
         pages = await ListingPages.read(link, [one.record.listing for one in snapshots])
 
         def doubtful() -> int:
             return bits_of(place for place, one in enumerate(snapshots) if _may_share_with_unreadable(one, needed))
 
         async for batch in abatched(pages.versions(skipping=needed.pages.users), VERSIONS_MAX):
-            check = await check_release(needed, [version for version, _ in batch])
+            check = await gate.check([version for version, _ in batch])
             in_doubt = doubtful()
             for version, users in batch:
                 if users & in_doubt or version.claim in check.waiting:

@@ -159,7 +159,7 @@ def former_roots(view: KeyView, version: VersionEntry) -> list[BlockId]:
 
 
 def is_shared(view: KeyView, version: VersionEntry) -> bool:
-    """Whether the cap of a packed version was handed out."""
+    """Whether the cap of a version was handed out."""
     return version.root in shared_roots(view.removals)
 
 

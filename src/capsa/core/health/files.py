@@ -191,7 +191,9 @@ def _tell_what_frees_space(facts: FileFacts, now: datetime) -> str:
     advice = (
         "To free space there, delete large files and back up, thin out snapshots with 'capsa forget --keep-last N' "
         "(the last one that has copies always stays), or run 'capsa compact'. "
-        f"The space returns after {count_of(days, 'day')}, or when they run 'capsa bin empty'."
+        "Files that were replaced since that snapshot need space beside their new versions until these have copies. "
+        f"The space returns after {count_of(days, 'day')}, or when they run 'capsa bin empty'; "
+        "'capsa repair' then sends the copies at once."
     )
     if binned is None:
         return advice

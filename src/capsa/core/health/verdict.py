@@ -27,6 +27,7 @@ _PROBLEMS: Final = {
     "space": Problem.FULL,
     "blocks": Problem.DAMAGE,
     "kept": Problem.DAMAGE,
+    "catalog": Problem.DAMAGE,
     "backup": Problem.BACKUP,
     "drill": Problem.DRILL,
     "changes": Problem.CHANGES,
@@ -67,7 +68,8 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), files.sentence, files.advice)
     findings = (copies, *check_node(status, refusal=facts.refusal, now=now.timestamp()), *facts.findings)
     wrong = [finding for finding in findings if finding.level is not Level.OK]
-    told = sorted(wrong, key=lambda finding: -list(Level).index(finding.level))[:_TOLD_MAX]
+    # A lost catalog comes first: no other advice can be followed until it is recovered.
+    told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_TOLD_MAX]
     safety = _SAFETIES[told[0].level] if told and files.safety is not Safety.LOST else files.safety
     sentence = " ".join(finding.message for finding in (told if copies in told else (*told, copies)))
     advice = next((finding.remedy for finding in (*told, copies) if finding.remedy), "")

@@ -13,6 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api import AsyncClient
+from capsa.api.backup.choice import describe_unasked
 from capsa.api.backup.visits import OnWait
 from capsa.api.results import Restoration
 from capsa.core.files.filenames import plain
@@ -130,7 +131,11 @@ class Restorations:
         )
         made = done.snapshot.created if done.snapshot else None
         notes = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
-        notes += ["The newest backup is not whole, so an earlier one was used."] if done.newer else []
+        if done.continued:
+            notes.append("This continued an unfinished restore. The backups that were made since were not used.")
+        elif done.newer:
+            notes.append("The newest backup is not whole, so an earlier one was used.")
+        notes += [describe_unasked(done.unasked)] if done.unasked else []
         if done.snapshot and done.snapshot.partial:
             notes.append("Some files could not be read for this backup. Earlier days may have them.")
         self._note(

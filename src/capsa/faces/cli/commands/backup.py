@@ -175,9 +175,9 @@ async def _back_up(
         screen.note(safe_line(note))
     for line in _summary(connection, done, time.monotonic() - began, dry_run=dry_run):
         screen.say(safe_line(line))
-    made, pinned = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned))
+    made, pinned, late = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned, done.late))
     facts = {name: value for name, value in asdict(done).items() if name != "snapshot"}
-    screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned}})
+    screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned, "late": late}})
     if made:
         screen.document({"snapshot": made})
     return Exit(done.exit_code)
@@ -228,6 +228,12 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
         remedy = f"If that was meant, run: capsa meant {quote(done.key)}"
         notes.append(f"{changed} went or changed, so the snapshot{pinned} is pinned. {remedy}")
+    if done.late:
+        notes.append(
+            f"The replaced computer's snapshot{name_snapshot(done.late)} is later than the backup that was restored. "
+            f"Get its files with 'capsa restore {quote(done.key)} --at {done.late.id[:ID_SHOWN]} -o DIR', "
+            "then run 'capsa meant'."
+        )
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired
     notes += [done.left_undone] if done.left_undone else []

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.api.backup.choice import describe_unasked
 from capsa.api.backup.restore import SAVED, RestoreArguments, RestoreSummary, restore_folder
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
@@ -173,10 +174,17 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         else "what is stored now"
     )
     notes = [f"{plan.key}: {count_of(plan.files, 'file')}, {show_size(plan.size)}, as of {source}."]
-    if plan.newer:
+    if plan.newer and plan.continued:
+        notes.append(
+            "This continues an unfinished restore, and passes over the backups that were made since. "
+            f"To restore the snapshot{name_snapshot(plan.newer)} instead, add --at {plan.newer.id[:ID_SHOWN]}"
+        )
+    elif plan.newer:
         lacks = "lacks it, or has files that cannot be read now" if plan.newer.lacking else "does not have it"
         why = "cannot be read" if plan.newer.unreadable else "is partial" if plan.newer.partial else lacks
         notes.append(f"The newer snapshot{name_snapshot(plan.newer)} {why}.")
+    if plan.unasked:
+        notes.append(describe_unasked(plan.unasked))
     for one in plan.pinned[-_NAMED_MAX:]:
         pinned = f"The snapshot{name_snapshot(one)} is pinned: many files went or changed after it."
         notes.append(f"{pinned} To restore that one, add --at {one.id[:ID_SHOWN]}")

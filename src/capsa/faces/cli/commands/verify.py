@@ -138,4 +138,4 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""
     where = f" in snapshot {snapshot}" if snapshot else ""
-    screen.say(f"{one_line(found.key) or 'the list of your files'}{where}: {shown}{damaged}{lost}")
+    screen.say(f"{one_line(found.key) or 'the catalog and the lists of snapshots'}{where}: {shown}{damaged}{lost}")
