@@ -254,9 +254,10 @@ def test_the_members_of_a_release_go_on(family: Family) -> None:
     found = recovered(family, BEN)
     assert found.pop("new.txt")["sha256"] == sha256(note.read_bytes()).hexdigest()
     assert found == wanted["tree"]
-    for told in wanted["snapshots"]:
-        family.ask("phone", "get", "-r", told["prefix"], "--at", told["id"], "-o", family.home(told["id"]))
-        assert tree(family.home(told["id"])) == told["tree"]
+    for number, told in enumerate(wanted["snapshots"]):
+        at, out = told.get("id") or told["name"] or told["time"], family.home(f"snapshot-{number}")  # 0.2.0 has no ids
+        family.ask("phone", "get", "-r", told["prefix"], "--at", at, "-o", out)
+        assert tree(out) == told["tree"]
 
 
 @pytest.mark.full

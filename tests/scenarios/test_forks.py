@@ -9,14 +9,17 @@ import pytest
 
 from capsa.client.catalog.folds import TakenOver
 from capsa.client.catalog.recorder import CatalogTransaction
+from capsa.client.members import publish, read_roster
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.core.ids import NodeId
+from capsa.core.members.statements import revoke
 from capsa.errors import NoSpaceError
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import agree, listed, only, settle_again
 from tests.scenarios.test_removal import remove
@@ -203,6 +206,37 @@ def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() 
         heads = (await circle.run("desk", lambda client: client.link.ask(Heads(), HeadsReply))).heads
         assert len(heads) == 2, "its own catalog has what the newest of the two lacks"
         assert await listed(circle, "desk") == files | only({"three": b"3"})
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_another_device_gives_versions_that_share_a_dot_new_ones_and_a_revocation_ends_the_warning() -> None:
+    async def dots(client: SimulatedClient) -> set[object]:
+        return {one.dot for one in (await (await client.files.catalog.contents()).look_up("same")).versions}
+
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        await use(circle, world, circle.host("ann").disk, {"same": b"1"}, alone=False)
+        circle.host("ann").disk = await use(circle, world, backup, {"same": b"2"}, alone=True)
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        await circle.completed("ann", within=60)
+        await circle.host("ann").stop()
+        assert len(await circle.run("desk", dots)) == 1
+        await circle.put("desk", {"three": b"3"})
+        assert len(await circle.run("desk", dots)) == 2
+        assert await forks_known(circle, *OTHERS) == [1] * 3
+        ann = circle.members["ann"]
+        keeps = (await circle.run("desk", lambda client: read_roster(client.link, circle.network))).works_of(
+            ann.device.node
+        )
+        statement = revoke(ann.keys.signing, circle.network, subject=ann.device.node, created=int(START), keeps=keeps)
+        await circle.run("desk", lambda client: publish(client.link, [statement]))
+        await asyncio.sleep(10)
+        assert await forks_known(circle, *OTHERS) == [0] * 3
+        await circle.run("desk", lambda client: remove(client, "same"))
+        assert not await circle.run("desk", dots)
 
     simulate(main, 0)
 

@@ -33,7 +33,9 @@ from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
 from capsa.client.puts.jobs import ignore_progress
+from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Fingerprint
+from capsa.client.puts.upload import keep_small
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
@@ -44,7 +46,8 @@ from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.node.copies.releases import PendingReleases
-from capsa.testing.world.inspection import copy_disk
+from capsa.node.store.refill import Refiller
+from capsa.testing.world.inspection import copy_disk, lose_store
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_previews import Friends
 
@@ -533,6 +536,18 @@ def test_a_catalog_that_is_lost_everywhere_is_named_with_the_way_to_recover(amon
         assert health.sentence.startswith(raised.value.message) and "recover --replaces" in health.advice
 
 
+def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):
+    @among()
+    async def story(net):
+        data = net.world.chance.randbytes(5000)
+        block = Block(block_id(data), memoryview(data))
+        await net.at("ann", lambda home: keep_small(home.link, home.files().recorder.new_claim(), 0, [block]))
+        await net.rot(block.id)
+        with pytest.raises(NotFoundError):
+            await net.at("ann", lambda home: home.link.fetch(block.id))
+        assert not (await net.at("ann", lambda home: ask_status(home.link))).damaged
+
+
 def test_a_damaged_local_copy_is_not_counted_until_it_is_repaired(among):
     @among()
     async def story(net):
@@ -710,3 +725,19 @@ def test_a_holder_fetches_the_releases_that_it_missed(among, monkeypatch):
         assert await net.held_by_ben() > 200_000
         await net.at("ann", repair_copies)
         assert await net.held_by_ben() < 200_000
+
+
+@pytest.mark.full
+def test_a_repair_ends_the_warning_that_another_node_missed_blocks_here(among, monkeypatch):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        await net.put("ben", "photo", 5000)
+        await net.switch_off("ann")
+        lose_store(net.circle.host("ann"))
+        monkeypatch.setattr(Refiller, "run", lambda self: asyncio.Event().wait())  # Ben's audit comes first
+        await net.switch_on("ann")
+        assert (await net.at("ann", lambda home: ask_status(home.link))).missed
+        await net.at("ann", repair_copies)
+        assert not (await net.at("ann", lambda home: ask_status(home.link))).missed

@@ -28,8 +28,9 @@ SELECT segment, offset, length FROM blocks
     AND id = ?2 AND segment <> 0
 """
 # A block is kept by a claim that is not released, by a released one until its retain-until, and by being pending.
+_CLAIMED: Final = is_covered("released = 0 OR retain_until > :now")
 _KEPT: Final = f"""(
-    {is_covered("released = 0 OR retain_until > :now")}
+    {_CLAIMED}
     OR EXISTS (SELECT 1 FROM pending WHERE pending.number = blocks.number AND pending.came + {PENDING_SECONDS} > :now)
 )"""
 _RETAINED: Final = """
@@ -289,9 +290,12 @@ class Queries:
             ) CROSS JOIN owners USING (owner) GROUP BY owner ORDER BY 2 DESC"""
         return [(OwnerId(owner), size, since) for owner, size, since in self._db.execute(sql, {"now": now})]
 
-    def damaged(self, now: float | None = None) -> list[BlockId]:
-        """Blocks that were here and whose bytes turned out wrong; with `now`, those that something keeps then."""
-        kept = "" if now is None else f"WHERE {_KEPT}"
+    def damaged(self, now: float | None = None, *, pending: bool = True) -> list[BlockId]:
+        """Blocks that were here and whose bytes turned out wrong; with `now`, those that something keeps then.
+
+        Unless `pending`, only claims count for that.
+        """
+        kept = "" if now is None else f"WHERE {_KEPT if pending else _CLAIMED}"
         rows = self._db.execute(f"SELECT id FROM rot CROSS JOIN blocks USING (number) {kept} ORDER BY id", {"now": now})
         return [BlockId(row[0]) for row in rows]
 

@@ -521,8 +521,8 @@ class SegmentStore:
         return damaged or []
 
     async def known_damaged(self) -> list[BlockId]:
-        """The blocks of `damaged` by the index alone, which is quick enough for every count of copies."""
-        return await self._read(self._reading.index.damaged, self._clock.now())
+        """The blocks of `damaged` that claims keep, by the index alone: quick enough for every count of copies."""
+        return await self._read(self._reading.index.damaged, self._clock.now(), pending=False)
 
     def _unlisted(self) -> dict[int, int]:
         return self._guarding.unlisted(self._reading.index)

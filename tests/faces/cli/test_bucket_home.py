@@ -80,7 +80,7 @@ def test_without_its_settings_the_store_is_not_taken_for_an_empty_one(home, stor
         ("", "need the bucket itself"),
         ("--store s3://pool", "needs a capacity"),
         ("--store s3://pool --capacity 1GB --store-credentials DUMMYSECRET", "file cannot be read"),
-        ("--store s3://pool --capacity 1GB", "does not exist"),
+        ("--store s3://pool --capacity 1GB --store-region eu-west-1", "does not exist"),
     ],
 )
 def test_a_start_that_fails_leaves_the_home_as_it_was(home, service, words, cause):

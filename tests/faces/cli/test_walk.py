@@ -22,10 +22,15 @@ from tests.faces.cli.networks import until_alive
 
 pytestmark = pytest.mark.full
 
-ELSEWHERE = {("demo", flag) for flag in ("--keep", "--file", "--size")} | {
-    ("mount", flag) for flag in ("--passphrase-file", "--no-passphrase")
+ELSEWHERE = {
+    *(("demo", flag) for flag in ("--keep", "--file", "--size")),
+    *(("mount", flag) for flag in ("--passphrase-file", "--no-passphrase")),
+    *(("up", flag) for flag in ("--store", "--store-endpoint", "--store-region", "--store-credentials", "--map-port")),
 }
-"""Options of a command that takes long, or needs FUSE: tried out below, in `test_demo`, and in `big/test_mount`."""
+"""Options that take long, or need FUSE, a bucket or a router.
+
+They are tried out below, and in `test_demo`, `big/test_mount`, `test_bucket_home` and `walks/test_through_routers`.
+"""
 COMMON = {option.flags for option in common_options()} | {("-h", "--help")}
 """What every command has is tried out once."""
 
@@ -113,12 +118,14 @@ def test_every_command_and_every_option_does_what_it_says(
             assert walk("ben", "stop") == [{"stopped": True}]
     walk_the_manual(walk)
 
+    untried = [command for command in SUMMARIES if command not in walk.given and command != "demo"]
     for command in SUMMARIES:
         for argument in arguments_of(command):
             if not argument.flags or argument.flags in COMMON or (command, argument.flags[-1]) in ELSEWHERE:
                 continue
-            assert walk.given.get(command, set()) & set(argument.flags), f"{command} {argument.flags} was not tried out"
-        assert command in walk.given or command == "demo", f"{command} was not tried out"
+            if walk.given.get(command, set()).isdisjoint(argument.flags):
+                untried.append(f"{command} {argument.flags[-1]}")
+    assert not untried
 
 
 def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
@@ -150,6 +157,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("repair", ()),
         ("offload", ("small",)),
         ("compact", ()),
+        ("copies", ("1",)),
         ("drill", ()),
         ("resume", ()),
         ("what-if", ("Ben",)),
@@ -316,7 +324,7 @@ def walk_the_backups(walk: Walk, out: Path) -> None:
     back = ("papers", "--in-place", "--overwrite", "--delete")
     walk("ann", "restore", *back, "--dry-run")
     assert letter.read_text() == "spoilt"
-    walk("ann", "restore", *back, "--yes", "--no-backup")
+    walk("ann", "restore", *back, "--yes", "--no-backup", "--wait")
     assert letter.read_text() == "dear Ben"
     assert {path.name for path in letter.parent.iterdir()} == {"dump", "letter", "letter.tmp"}
 
@@ -378,7 +386,7 @@ def walk_the_network(walk: Walk) -> None:
         has(walk("ann", "offload", "-r", ".", *words)[0], "key size offloaded stays")
     for words in (["--dry-run"], ["--all"]):
         has(walk("ann", "compact", *words)[0], "packs size alive rewritten moved freed")
-    has(walk("ann", "repair")[0], "files blocks missing corrupt repaired")
+    has(walk("ann", "repair", "--release-unneeded", "--yes")[0], "files blocks missing corrupt repaired")
     has(walk("ann", "what-if", "Ben")[0], "nodes files lost one_copy fewer unknown safe")
     has(walk("ann", "web", "--no-open")[0], "url")
     has(walk("ann", "web", "--token")[0], "token")
@@ -408,7 +416,7 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     [third] = walk("third", "recover", card, "--phrase-file", phrase, "--name", "spare", *opened)
     has(third, "owner node files answered")
     has(walk("again", "resume")[0], "folders on_problem")
-    walk("again", "resume", "nothing", "--restore", "--anyway", "--folder", str(walk.folder / "back"), code=3)
+    walk("again", "resume", "nothing", "--restore", "--anyway", "--wait", "--folder", str(walk.folder / "back"), code=3)
     walk("again", "resume", "nothing", "--dismiss", code=3)
     [revoked] = walk("ann", "revoke", "spare", "--stolen", "--yes", *opened)
     has(revoked, "revoked name owner changed members devices told secret")

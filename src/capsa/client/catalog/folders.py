@@ -35,7 +35,7 @@ async def forget_folders(
     for key in sorted(key for key, view in views.items() if view.metadata)[:_FOLDERS_MAX]:
         going = [entry for entry in views[key].metadata if entry.retain_until <= now][:REMOVES_MAX]
         if going and not await _keeps_files(transaction.before, key, removed, in_order):
-            dots = tuple(sorted(entry.dot for entry in going))
+            dots = tuple(sorted({entry.dot for entry in going}))
             entries.append(RemovalEntry(key, transaction.dot(index + len(entries)), transaction.lamport, dots))
             gone += going
     return entries, gone

@@ -69,7 +69,10 @@ async def take_over_branch(
             async with asyncio.timeout(_PATIENCE_SECONDS):
                 try:
                     share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
-                    entries = await before.drive(reconcile(into, source, share.entries))
+                    entries = list(share.entries)
+                    if head.device not in ended:  # its newest tree is not copied, and may use the same dots
+                        entries = await before.drive(reconcile(before.roots[head.device], source, entries))
+                    entries = await before.drive(reconcile(into, source, entries))
                 except NotFoundError:  # no member has these pages: what can be read of them was taken over
                     return [TakenOver(Fold(head.digest, head.entries))]
                 done = start + len(share.entries) if share.entries else head.entries

@@ -220,7 +220,7 @@ def removal_entries(
     transaction: CatalogTransaction, index: int, key: str, versions: Sequence[Layer], *, unlisted: bool = False
 ) -> list[RemovalEntry]:
     """Return the entries that remove versions of a key, as moved if `unlisted`; `index` counts those before them."""
-    dots, mark = sorted(entry.dot for entry in versions), (MOVED,) if unlisted else ()
+    dots, mark = sorted({entry.dot for entry in versions}), (MOVED,) if unlisted else ()
     return [
         RemovalEntry(key, transaction.dot(place), transaction.lamport, (*mark, *batch))
         for place, batch in enumerate(batched(dots, REMOVES_MAX - len(mark)), start=index)

@@ -6,6 +6,7 @@ snapshot that the keep rules forget. That version stays in the catalog until a n
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Final
@@ -50,7 +51,8 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
 def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
     """Return those versions of a key that may go: not the current one, nor one that is retained, shared or S3's."""
     moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
-    shown = (one for one in view.versions[1:] if one.dot in dots or one.id in moved)
+    uses = Counter(one.dot for one in view.versions)  # after a fork, the removal of a dot may end two versions
+    shown = (one for one in view.versions[1:] if (one.dot in dots or one.id in moved) and uses[one.dot] == 1)
     return [
         one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS and not is_shared(view, one)
     ]

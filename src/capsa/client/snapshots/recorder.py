@@ -145,7 +145,7 @@ async def _publish(
 ) -> bool:
     """Publish new files in place of old ones; return whether no other node has the head."""
     removals = [
-        RemovalEntry(key, transaction.dot(index), transaction.lamport, tuple(sorted(entry.dot for entry in some)))
+        RemovalEntry(key, transaction.dot(index), transaction.lamport, tuple(sorted({entry.dot for entry in some})))
         for index, (key, some) in enumerate(((key, some) for key, some in old.items() if some), start=len(new))
     ]
     if not new and not removals:

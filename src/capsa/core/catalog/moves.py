@@ -139,7 +139,7 @@ def _is_folder(current: VersionEntry | None) -> bool:
 
 def removals_of(step: Step) -> list[tuple[Dot, ...]]:
     """Return the dots of the removals that end a step's versions as moved."""
-    return [(MOVED, *dots) for dots in batched(sorted(one.dot for one in step.ended), REMOVES_MAX - 1)]
+    return [(MOVED, *dots) for dots in batched(sorted({one.dot for one in step.ended}), REMOVES_MAX - 1)]
 
 
 def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:

@@ -85,7 +85,7 @@ class StatusHandlers(Component):
             damaged=damaged,
             serving=self._config.serving,
             alarms=len(peers.members.alarms()),
-            forks=len(peers.members.forked()),
+            forks=len(peers.members.open_forks()),
             duplicate=peers.duplicates.found,
             full=await storage.is_full(),
             failure=failure.message[:_FAILURE_SIZE_MAX] if failure else "",
@@ -124,7 +124,10 @@ class StatusHandlers(Component):
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
         storage = self._storage
         try:
-            return await storage.store.stats(), len(await storage.segments.damaged()), storage.segments.failure
+            stats, damaged = await storage.store.stats(), await storage.segments.damaged()
+            if damaged:  # an unclaimed block is no alarm: there may be no other copy to repair it from
+                damaged = await storage.segments.known_damaged()
+            return stats, len(damaged), storage.segments.failure
         except DiskError as error:
             return StoreStats(0, 0, 0, 0), 0, error
 

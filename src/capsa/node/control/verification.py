@@ -106,6 +106,8 @@ class Verifier(Component):
 
     async def _verify(self, session: Session, message: Verify, payload: memoryview) -> Answer:
         """Ask those nodes that gave receipts, and keep what they lack now."""
+        if message.repair:
+            self._peers.reputations.forget_reports()
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, message.index, LIST_MAX + 1)
         runs, rest = await read_runs(self._storage, ranges, message.part, message.index)
         places = {claim: place for place, claim in enumerate(message.claims)}

@@ -279,6 +279,10 @@ class Members(Component):
         """Return the members' devices that signed several heads of one number, as far back as heads are kept."""
         return forked(self.gossip.heads())
 
+    def open_forks(self) -> set[Chain]:
+        """Return the forked devices that are not revoked. The owner's remaining computers join the others' branches."""
+        return {(owner, device) for owner, device in self.forked() if self.roster.owner_of(device) == owner}
+
     def orders(self) -> Orders:
         """Return the placement over the nodes that were not absent for too long, unless they announced it."""
         absent = self.table.absent()

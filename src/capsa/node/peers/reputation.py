@@ -23,7 +23,7 @@ _SIZE_MAX: Final = 1024 * 1024
 _IDLE_AUDITS: Final = 24
 """After how many times `Timing.confirm` a node is tried again that lost all it had: its disk may have been replaced."""
 _REPORT_SECONDS: Final = 24 * 3600.0
-"""For how long it is shown that others missed blocks here."""
+"""For how long it is shown that others missed blocks here, unless the owner runs `repair`."""
 
 
 class _Kept(Struct, frozen=True, array_like=True):
@@ -87,6 +87,10 @@ class Reputations(Component):
         if loop_time() - before > _REPORT_SECONDS:  # a member may say so all the time
             _log.warning("node %s misses %d blocks that this node had confirmed", node.hex()[:8], missing)
         self._reports[node] = (loop_time(), missing)
+
+    def forget_reports(self) -> None:
+        """Stop showing what others have missed here so far."""
+        self._reports.clear()
 
     @property
     def missed(self) -> int:

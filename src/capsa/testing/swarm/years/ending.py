@@ -81,7 +81,7 @@ class Ending:
         await _eventually(Invariant.LOSS_TOLD, self._renew_folders)
         await _eventually(Invariant.BACKUPS_RETURN, self._unmentioned)
         for home in cast.living:
-            if cast.plan.is_concurrent:
+            if cast.plan.is_concurrent or not cast.look(cast.members).files:  # without files, nothing can be green
                 await self._files.put(Command(home), self._chance)
             await self._backups.settle(home, self._chance)
         await _eventually(Invariant.BACKUPS_RETURN, self._run_again)
