@@ -536,6 +536,19 @@ def test_a_catalog_that_is_lost_everywhere_is_named_with_the_way_to_recover(amon
         assert health.sentence.startswith(raised.value.message) and "recover --replaces" in health.advice
 
 
+def test_a_snapshot_of_another_computers_backup_without_a_local_copy_wants_no_further_one(among):
+    @among()
+    async def story(net):
+        net.write(thesis=200_000)
+        await net.back_up(local_copy="no")
+        await net.switch_off("ann")
+        net.circle.change("ann", capacity=0)
+        await net.switch_on("ann")
+        await net.add("laptop", of="ann", capacity=0)
+        assert not (await net.at("laptop", make_snapshot)).lacking
+        assert (await net.health("laptop")).safety == "safe"
+
+
 def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):
     @among()
     async def story(net):

@@ -128,7 +128,8 @@ class ClaimHandlers(Component):
             await self._gossiper.catch_up()  # a node that has just started knows no holder yet
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
-        if message.listed and (elsewhere := elsewhere - await self._replicator.shed_claims(part.digest)):
+        shed |= elsewhere & await self._replicator.shed_claims(part.digest)
+        if message.listed and (elsewhere := elsewhere - shed):
             # unlike a snapshot's, these come home if too few others have them
             sizes = freed_sizes(part, elsewhere, self._config.page_size)
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())

@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Container, Iterable, Iterator,
 from typing import Final
 
 from capsa.core.claims import ClaimPart
+from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_holders
 from capsa.core.copies.plan import Need, group_alike, holders_first, missing_size, room_first
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
@@ -203,6 +204,8 @@ class Replicator(Component):
         finally:
             self._deliveries.pop(digest, None)
         copies = await self._survey.record(digest, delivery.answers())
+        if offloaded and await self._shed_like_their_files(part, copies):
+            copies = await self._survey.record(digest, {})
         for node, error in delivery.errors.items() if self._members.is_inherited(part) else ():
             if isinstance(error, ProtocolError):  # it may know that the claim was released, and be too old to say so
                 self._gave_up.add(node, digest)
@@ -213,6 +216,29 @@ class Replicator(Component):
             self._asked[digest] = (there & asked & still_there) - delivery.failed
         self._gave[digest] = self._gave.get(digest, set()) | delivery.holders
         return {item.claim: copies.get(item.claim) or Redundancy(item.copies).status(0, 0) for item in part.items}
+
+    async def _shed_like_their_files(self, part: ClaimPart, copies: Mapping[ClaimId, CopyStatus]) -> bool:
+        """Stop wanting a further copy for snapshots of files that another computer stored without a local copy.
+
+        These claims are recognised once all members were asked: other owners have their copies, and no node has or
+        takes one more. Returns whether there were any.
+        """
+        short = {claim for claim, status in copies.items() if status.under_replicated}
+        if not short or self._members.is_inherited(part):
+            return False
+        if not set(self._liveness.present()).issuperset(self._members.others()):
+            return False
+        batches, owner_of = await self._on_disk(self._offloaded.batches), self._members.roster.owner_of
+        adopted = await self._on_disk(self._offloaded.adopted, part.digest)
+        shed = {claim for claim in short & adopted if claim[:BATCH_SIZE] in batches}
+        held = self._without_lost(await self._on_disk(self._copies.held, part.digest))
+        of_others = [bits for node, bits in held.items() if owner_of(node) != part.owner]
+        for index, (_, _, item) in enumerate(part.blocks if shed else ()):
+            if not 0 < item.copies <= sum(bits >> index & 1 for bits in of_others):
+                shed.discard(item.claim)
+        if shed:
+            await self._on_disk(self._offloaded.begin_shedding, part, shed, shed, self._liveness.holders())
+        return bool(shed)
 
     async def _collect_receipts(
         self, delivery: Delivery, claims: Container[ClaimId], held: Mapping[NodeId, int], offloaded: Collection[ClaimId]
