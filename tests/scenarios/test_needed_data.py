@@ -729,6 +729,25 @@ def test_a_weekly_pass_that_met_no_member_is_repeated_at_another_time(among):
 
 
 @pytest.mark.full
+def test_an_old_disk_image_releases_the_claims_of_a_later_command_that_died(among):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        before = await net.held_by_ben()
+        await net.switch_off("ann")
+        image = copy_disk(net.world, net.circle.host("ann").disk)
+        await net.switch_on("ann")
+        await net.leave_claim()
+        await net.switch_off("ann")
+        net.circle.host("ann").disk = image
+        await net.switch_on("ann")
+        assert await net.held_by_ben() >= before + 50_000
+        assert (await net.at("ann", repair_copies, release_unneeded=True)).released == 1
+        assert await net.held_by_ben() < before + 50_000
+
+
+@pytest.mark.full
 def test_a_holder_fetches_the_releases_that_it_missed(among, monkeypatch):
     @among()
     async def story(net):

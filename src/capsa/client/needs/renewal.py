@@ -119,7 +119,7 @@ class Renewal:
         """Claim released versions again, unless a removal explains the release: its head may have been on its way."""
         heard = await self._link.ask(HearAll(), HeardAll)
         contents = await self._files.catalog.contents()
-        if heard.behind or contents.gaps or contents.awaited or contents.partial:
+        if heard.behind or contents.gaps or contents.awaited:
             return
         views = await contents.look_up_all(version.key for version in versions)
         if wanted := [RestoreRequest(one, one.key) for one in reversed(versions) if _is_listed(views[one.key], one)]:

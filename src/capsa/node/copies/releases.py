@@ -21,8 +21,10 @@ from capsa.core.ids import ClaimId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, RELEASES_MAX, GetReleases, Release, Releases, ReviewClaims
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
+from capsa.net.session import Session
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inventories import fetch_parts
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import concurrently
@@ -155,7 +157,11 @@ class PendingReleases(Component):
             self._reviewing.discard(owner)
 
     async def request_reviews(self) -> None:
-        """Have all members `review` this owner's claims: those within reach now, and the others when they return."""
+        """Have all members `review` this owner's claims: those within reach now, and the others when they return.
+
+        Also fetch the claims of this home that only members have, so that reconciliation can release them: a disk image
+        does not know those of a later command that died before it signed a head.
+        """
         self._to_review = set(self._peers.members.others())
         await self._request_due_reviews()
 
@@ -163,11 +169,19 @@ class PendingReleases(Component):
         async def request(node: NodeId) -> None:
             with suppress(CapsaError):  # it is of an earlier release, or went away: next week is another chance
                 session = await self._peers.links.session(node)
+                await self._fetch_own_parts(session)
                 await session.call(ReviewClaims(), timeout=_REVIEW_SECONDS)
 
         if due := self._to_review.intersection(self._peers.links.within_reach()):
             self._to_review -= due
             await concurrently(map(request, sorted(due)))
+
+    async def _fetch_own_parts(self, session: Session) -> None:
+        store, config = self._storage.store, self._config
+        known = set(await store.parts(config.owner))
+        async for part in fetch_parts(session, config.network, config.owner, without=known, timeout=self._timing.ask):
+            if (part.owner, part.home) == (config.owner, config.node):
+                await store.claim(part)
 
     async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
         """Add those of the claims to `ended` that a node has releases for, and keep these."""

@@ -143,6 +143,14 @@ class Book:
                     if put.begun >= since and put.content in earlier:
                         put.status = PutStatus.OPEN
 
+    def has_lost_catalog(self, home: str) -> bool:
+        """Whether a computer's later catalog was only on the disk that its image replaced, and in lost stores."""
+        cast = self._cast
+        heads = [head for head in cast.knowledge(home).heads if head.device == cast.node(home)]
+        if home not in self.forks or not heads or all(loss.home == home for loss in self.losses):
+            return False
+        return not cast.look(cast.members).has_catalog(max(heads, key=lambda head: head.sequence))
+
     def note_verified(self, home: str, begun: float) -> None:
         """Note that a computer has run `verify --deep` with all members online."""
         self._verified[home] = begun

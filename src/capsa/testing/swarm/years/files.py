@@ -19,6 +19,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
+from capsa.client.catalog.current import CatalogLostError
 from capsa.client.writes.intake import IntakeRoom
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels
@@ -64,6 +65,8 @@ class Files:
             return True
 
         outcome = await cast.command(how, work)
+        if isinstance(outcome, CatalogLostError) and book.has_lost_catalog(how.home):
+            return False  # it names the loss, and the owner recovers once the routine is over
         if outcome is not True and not how.steps and cast.has_run(how.home, since=begun):
             violated(Invariant.CAN_PUT, f"{how.home} cannot: {outcome!r}")
         return outcome is True

@@ -135,7 +135,9 @@ class YearsLife:
             self._book.check()
         await self._conditions.end_all(chance)
         for home in cast.living if self._book.forks else ():
-            await self._at_a_computer[Does.PUT](Command(home), chance)
+            if not await self._at_a_computer[Does.PUT](Command(home), chance) and self._book.has_lost_catalog(home):
+                cast.tell(f"{home} is given up, as it advises")
+                await self._troubles.lose(Command(home), chance)
             self._book.end_forks(home)
 
     async def _do(self, act: Act, when: float) -> None:

@@ -112,6 +112,10 @@ class Look:
             self._scan([root])
         return set(self._read)
 
+    def has_catalog(self, head: Head) -> bool:
+        """Whether all pages of a head's catalog are there."""
+        return self._scan([open_root(head, self._oracle.keys)]) is not None
+
     def view(self, key: str) -> KeyView:
         """Return all that is known of a key."""
         return self.views.get(key) or KeyView(key, (), (), 0)
