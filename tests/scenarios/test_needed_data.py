@@ -23,6 +23,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
+from capsa.api.members.revoke import revoke
 from capsa.api.publications.sharing import share
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot
@@ -37,6 +38,8 @@ from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.client.snapshots.settings import write_settings_record
+from capsa.core.backups import VERSION, SettingsRecord
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.commands import BinEmptied, EmptyBin
@@ -278,7 +281,6 @@ def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(
 
 
 @pytest.mark.full
-@pytest.mark.full
 def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
     @among(capacity=14_000_000)
     async def story(net):
@@ -322,6 +324,7 @@ def test_no_rule_ends_a_shared_cap(among, name):
         assert await net.at("ben", read) == shared.size
 
 
+@pytest.mark.full
 def test_a_damaged_snapshot_with_copies_does_not_give_way_to_one_without(among):
     @among(capacity=300_000)
     async def story(net):
@@ -547,6 +550,23 @@ def test_a_snapshot_of_another_computers_backup_without_a_local_copy_wants_no_fu
         await net.add("laptop", of="ann", capacity=0)
         assert not (await net.at("laptop", make_snapshot)).lacking
         assert (await net.health("laptop")).safety == "safe"
+
+
+@pytest.mark.full
+def test_the_backup_of_a_revoked_computer_is_named_though_its_schedule_is_lost(among):
+    @among()
+    async def story(net):
+        async def record(home):
+            return (await anext((await home.contents()).scan_all(".capsa-settings"))).snapshots[0].root
+
+        net.write(thesis=3000)
+        await net.back_up()
+        await net.at("ann", lambda home: write_settings_record(home.files(), SettingsRecord(VERSION, home.home.node)))
+        await net.rot(await net.at("ann", record))
+        await net.switch_off("ann")
+        await net.add("laptop", of="ann")
+        await net.at("laptop", revoke, net.node("ann"), now=True)
+        assert "The backup of docs from ann is stopped" in (await net.health("laptop")).sentence
 
 
 def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from pathlib import Path
 from shlex import quote
 from typing import Final
@@ -30,7 +30,7 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number
-from capsa.client.snapshots.settings import read_settings_records, write_settings_record
+from capsa.client.snapshots.settings import find_recorded, read_settings_records, write_settings_record
 from capsa.core.backups import (
     SETTLED_MAX,
     VERSION,
@@ -104,8 +104,9 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     records[home.node] = settings_record(home.root, home.node, settings_or_defaults(home.root), now)
     await find_late_backups(connection, snapshots := await find_snapshots(connection))
     snapshots = [one for one in snapshots if not one.name and is_sound(one.prefix)]
+    lost = await find_recorded(contents, roster.revoked_devices(home.owner) - records.keys())
     records |= {device: _guessed(device, snapshots) for device in devices - records.keys()}
-    computers = _Computers(home, roster, records, snapshots, now)
+    computers = _Computers(home, roster, records, snapshots, now, lost)
     newest_first = sorted(records.values(), key=lambda record: (-record.written, record.device))
     found = [
         one
@@ -139,6 +140,8 @@ class _Computers(Struct, frozen=True):
     records: Mapping[NodeId, SettingsRecord]
     snapshots: Sequence[StoredSnapshot]
     now: float
+    lost: Container[NodeId]
+    """The revoked computers whose records cannot be read: any of their folders may have had a schedule."""
 
     def name_of(self, device: NodeId) -> str:
         return self.roster.device_name(device) or format_id(device)[:12]
@@ -163,7 +166,7 @@ class _Computers(Struct, frozen=True):
                 computer=computer,
                 device=format_id(device),
                 folder=folder.folder,
-                schedule=describe_schedule(folder) if known else "",
+                schedule=describe_schedule(folder) if known else "unknown" if device in self.lost else "",
                 state=state,
                 last=moment_if(max(folder.kept if device in living else 0, last.created if last else 0)),
                 files=last.files if last else 0,

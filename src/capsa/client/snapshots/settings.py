@@ -5,6 +5,7 @@ They have the media type of snapshots, which no command lists or changes, and li
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
@@ -44,6 +45,12 @@ async def read_settings_records(
                 if (record := SettingsRecord.parse(root.inline)).device == keys[entry.key]:
                     records[record.device] = record
     return records
+
+
+async def find_recorded(contents: Contents, devices: Collection[NodeId]) -> set[NodeId]:
+    """Return those of some devices that stored a record, whether it can be read or not."""
+    views = await contents.look_up_all(map(_key_of, devices))
+    return {device for device in devices if views[_key_of(device)].snapshots}
 
 
 async def write_settings_record(files: Files, record: SettingsRecord) -> None:
