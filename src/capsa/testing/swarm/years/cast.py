@@ -39,7 +39,7 @@ T = TypeVar("T")
 QUICK: Final = replace(
     TIMING,
     replicate=10.0,
-    tick=5.0,
+    tick=4.0,  # any longer, and a quiet node would be suspected before it was pinged
     sync=20.0,
     announce=30.0,
     collect=20.0,
