@@ -21,6 +21,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head
 from capsa.core.files.caps import Cap
+from capsa.core.snapshots.differences import content_of
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
@@ -105,10 +106,11 @@ class Thief:
         spared = (one for one in past.friends if one not in hit and cast.answers(one, since=begun - HEARD_SECONDS))
         return cast.oracle.look(past.friends[one] for one in spared)
 
-    def _is_same_folder(self, one: VersionEntry, other: VersionEntry) -> bool:
-        """Whether two entries give a folder the same time and permissions; in different packs, their caps differ."""
-        root, are_folders = self._cast.oracle.root, one.is_folder_metadata and other.is_folder_metadata
-        return are_folders and (one.mtime_ns, root(one).mode) == (other.mtime_ns, root(other).mode)
+    def _restores_alike(self, one: VersionEntry, other: VersionEntry | None) -> bool:
+        """Whether two entries have the same content, time and permissions; in different packs, their caps differ."""
+        if other is None or (content_of(one), one.mtime_ns) != (content_of(other), other.mtime_ns):
+            return False
+        return self._cast.oracle.root(one).mode == self._cast.oracle.root(other).mode
 
     def _check(self, home: str, past: _Past, then: Look, outcome: object) -> None:
         """Check that a computer has all of `then` again; from now on, what it restored must stay."""
@@ -117,11 +119,13 @@ class Thief:
         for key, view in then.views.items():
             still, there = past.all.view(key), {one.cap: one for one in today.view(key).readable if today.has(one)}
             for version in (one for one in view.readable if one in still.readable and then.has(one)):
-                if any(self._is_same_folder(version, one) for one in there.values()):
+                if version.is_folder_metadata and any(self._restores_alike(version, one) for one in there.values()):
                     continue
                 if (back := there.get(version.cap)) is None:
                     violated(Invariant.THEFT_UNDONE, f"{home} lacks a version of {key}: {outcome!r}")
-                if version == view.current == still.current and _cap(today.view(key).current) != version.cap:
+                current = today.view(key).current
+                is_shown = current is not None and current.cap in there and self._restores_alike(version, current)
+                if version == view.current == still.current and not is_shown:
                     violated(Invariant.THEFT_UNDONE, f"{home} shows another version of {key}: {outcome!r}")
                 if back.dot.device == cast.node(home) and version in view.versions:
                     put = book.begin_put(home, key, book.contents[version.digest])
@@ -132,10 +136,6 @@ class Thief:
         if wanted:
             cast.reached.note(Seen.SNAPSHOT_BACK)
         book.check()
-
-
-def _cap(version: VersionEntry | None) -> Cap | None:
-    return version.cap if version else None
 
 
 def _snapshots(look: Look) -> set[tuple[int, str, frozenset[tuple[str, Cap]]]]:
