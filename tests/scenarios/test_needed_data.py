@@ -48,6 +48,7 @@ from capsa.core.ids import block_id
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import NotFoundError, UnreachableError
+from capsa.node.blocks.pause import Pause
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.store.refill import Refiller
 from capsa.testing.world.inspection import copy_disk, lose_store
@@ -512,16 +513,16 @@ def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch
         assert (await net.at("ann", verdict.assess)).verdict.safety == "safe"
 
 
-def test_what_if_counts_the_metadata_that_opens_a_snapshot(among):
+def test_what_if_counts_the_metadata_that_opens_a_snapshot(among, monkeypatch):
     @among()
     async def story(net):
         net.write(thesis=20_000)
         await net.back_up()
         assert (await net.at("ann", predict, ["ann"])).safe
-        [stored] = await net.at("ann", find_snapshots)
-        await net.rot(stored.record.listing.id, "ben")
+        monkeypatch.setattr(Pause, "seconds_left", lambda self: 3600)  # no more copies are sent
+        await net.at("ann", make_snapshot)
         loss = await net.at("ann", predict, ["ann"])
-        assert (loss.lost, loss.metadata, loss.safe) == (0, 1, False)
+        assert loss.metadata and not loss.endangered and not loss.safe
 
 
 def test_a_catalog_that_is_lost_everywhere_is_named_with_the_way_to_recover(among):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from capsa import AsyncClient
@@ -11,6 +13,7 @@ from capsa.api.members.network import ask_peers
 from capsa.errors import UsageError
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.copies.releases import PendingReleases
+from capsa.node.store.refill import Refiller
 from tests.node.network import live, noise, until, write
 
 
@@ -28,7 +31,9 @@ async def complete(client):
 
 
 @pytest.mark.gate
-async def test_a_pause_holds_copies_back_over_a_restart_and_takes_those_of_others(tmp_path):
+async def test_a_pause_holds_copies_back_over_a_restart_and_takes_those_of_others(tmp_path, monkeypatch):
+    # A pause does not keep a new member from fetching its share, which it might do just after the put.
+    monkeypatch.setattr(Refiller, "_take_from", AsyncMock(return_value=True))
     file = write(tmp_path / "file", noise(20_000))
     async with live(tmp_path, "ann bob", copies=1) as network:
         assert await adjust(tmp_path / "ann", pause_seconds=3600)
