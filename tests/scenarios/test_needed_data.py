@@ -23,6 +23,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
+from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
 from capsa.api.publications.sharing import share
 from capsa.api.search.usage import measure
@@ -766,6 +767,31 @@ def test_an_old_disk_image_releases_the_claims_of_a_later_command_that_died(amon
         assert await net.held_by_ben() >= before + 50_000
         assert (await net.at("ann", repair_copies, release_unneeded=True)).released == 1
         assert await net.held_by_ben() < before + 50_000
+
+
+def test_an_old_disk_image_counts_the_later_claims_that_reconciliation_fetched_first(among, monkeypatch):
+    @among("ann ben cat")
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        await net.switch_off("ann")
+        image = copy_disk(net.world, net.circle.host("ann").disk)
+        await net.switch_on("ann")
+        net.write(thesis=200_000)
+        await net.back_up()
+        await net.switch_off("ann")
+        net.circle.host("ann").disk = image
+        with monkeypatch.context() as patch:
+            patch.setattr(Refiller, "run", lambda self: asyncio.Event().wait())
+            await net.switch_on("ann")
+            await net.at("ann", repair_copies)
+            await net.switch_off("ann")
+        await net.switch_on("ann")
+        await net.at("ann", set_copies, 2)
+        await asyncio.sleep(120)
+        await net.switch_off("ben")
+        sizes = [(await net.at(name, lambda home: ask_status(home.link))).size_bytes for name in ("ann", "cat")]
+        assert min(sizes) > 100_000
 
 
 @pytest.mark.full

@@ -48,6 +48,22 @@ class ClaimRecovery(Component):
         # A command may have released claims that the other nodes did not know of yet.
         await self._on_disk(self._state.claims.end, await self._storage.segments.released_in(part.digest))
 
+    async def uncounted(self) -> set[bytes]:
+        """Return the stored parts of this home that have live claims, and still have to pass through `taking`.
+
+        Reconciliation may fetch a part before this node hears of the head that another copy of this home signed.
+        """
+        if not self._peers.members.chain.foreign:
+            return set()
+        found, stored = set[bytes](), await self._storage.store.parts(self._config.owner)
+        for digest in await self._on_disk(self._state.copies.unknown, stored):
+            part = await self._storage.readable_part(digest)
+            if part is not None and part.home == self._config.node:
+                released = set(await self._storage.segments.released_in(digest))
+                if any(item.claim not in released for item in part.items):
+                    found.add(digest)
+        return found
+
     async def review(self) -> None:
         """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
         for digest in await self._on_disk(self._state.copies.known_parts):

@@ -169,7 +169,8 @@ class PendingReleases(Component):
         async def request(node: NodeId) -> None:
             with suppress(CapsaError):  # it is of an earlier release, or went away: next week is another chance
                 session = await self._peers.links.session(node)
-                await self._fetch_own_parts(session)
+                with suppress(CapsaError):  # the review may be what makes room for the parts
+                    await self._fetch_own_parts(session)
                 await session.call(ReviewClaims(), timeout=_REVIEW_SECONDS)
 
         if due := self._to_review.intersection(self._peers.links.within_reach()):

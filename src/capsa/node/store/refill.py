@@ -204,7 +204,8 @@ class Refiller(Component):
         whole = True
         try:
             session = await self._links.session(node)
-            known, lost = set(await self._store.parts()), set(await self._store.lost_parts())
+            known = set(await self._store.parts()) - await self._claim_recovery.uncounted()
+            lost = set(await self._store.lost_parts())
             async for part in fetch_parts(session, self._config.network, without=known, timeout=self._timing.ask):
                 whole &= await self._take_part(part, lost=part.digest in lost)
             return whole
