@@ -342,6 +342,25 @@ def test_the_proof_of_a_holder_that_no_longer_has_the_block_does_not_count(among
         await net.check_content()
 
 
+@pytest.mark.full
+def test_a_restore_that_failed_does_not_acknowledge_the_late_backup(among):
+    @among()
+    async def story(net):
+        await net.visit("ben")
+        await net.back_up_folder({"thesis": 5000})
+        await net.visit("cat")
+        await net.back_up_folder({"thesis": 6000})
+        last = (await net.at("ann", find_snapshots))[-1].id
+        await net.lose_ann("ben")
+        await net.at("new", replace_computer, "ann")
+        await net.restore("new")
+        net.circle.start("cat")
+        await asyncio.sleep(90)
+        assert (await net.restore("new")).failed == 1  # the thesis differs, and is not overwritten
+        rule = FolderRule(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
+        assert (await net.at("new", back_up, BackupOrder(rule))).late.id == last
+
+
 @pytest.mark.parametrize("restores_again", [False, full(True)])
 def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, restores_again):
     @among()
@@ -372,6 +391,8 @@ def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, 
             assert not (await net.restore("new", overwrite=True)).unasked
         else:
             assert f"Snapshot {last[:8]} of the computer that this one replaces" in await status()
+            assert (await back_up_restored()).late.id == last
+            await net.at("new", confirm_changes)  # as after a mass change in any folder
             assert (await back_up_restored()).late.id == last
             await net.restore("new", at=last, overwrite=True)
             await net.at("new", confirm_changes, "docs")

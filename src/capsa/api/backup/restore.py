@@ -186,7 +186,7 @@ async def restore_folder(
     if target is None and kept is None and snapshot and snapshot.prefix == key:
         note_place(root, str(path), key)
     if snapshot and snapshot.prefix == key and snapshot.maker != connection.home.node and options.get("at") is None:
-        note_continued_from(root, snapshot)
+        note_continued_from(root, snapshot, complete=not done.failed)
     return done
 
 

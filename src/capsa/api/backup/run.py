@@ -344,8 +344,9 @@ class _Run:
         is_left = done.failed or done.busy or done.away or done.remote or done.left_undone
         if rest is not None and last is not None and done.copies == rest.copies and not is_left:
             await rest.note(last.id)
-        late = await find_late_backups(connection, await find_snapshots(connection))
-        done.late = next((Snapshot.of(one) for one in late if one.prefix == rule.key), None)
+        with suppress(CapsaError):  # the backup is complete, and the keep rules look for themselves
+            late = await find_late_backups(connection, await find_snapshots(connection))
+            done.late = next((Snapshot.of(one) for one in late if one.prefix == rule.key), None)
         if rule.forget and done.snapshot:
             with suppress(CapsaError):  # the next snapshot is another chance
                 forgotten = await forget_snapshots(

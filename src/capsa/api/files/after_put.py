@@ -185,12 +185,12 @@ async def find_waiting(gate: ReleaseGate, views: Sequence[KeyView]) -> set[str]:
 
 
 class CopiesPendingError(UnreachableError):
-    """Deleted files are not removed yet, since that would cost the snapshots which show them copies."""
+    """Deleted files are not removed yet, since that would cost their snapshots or new names copies."""
 
     def __init__(self, files: int) -> None:
         stay = count_of(files, "deleted file stays", "deleted files stay")
         super().__init__(
-            f"{stay} in the view: not all snapshots have their copies.",
+            f"{stay} in the view: the snapshots or new names that keep the content lack copies.",
             "Run 'capsa wait', and then this command again.",
         )
 

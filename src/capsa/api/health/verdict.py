@@ -167,8 +167,7 @@ async def _count(connection: HomeConnection, patience: float | None) -> tuple[Gr
                 with suppress(CapsaError):  # then the last list holds
                     await refresh_backups(connection, contents)
                 if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
-                    if patience is not None and summary.entries > _QUICK_ENTRIES_MAX:
-                        limit.reschedule(loop_time() + patience * summary.entries / _QUICK_ENTRIES_MAX)
+                    _allow_for(summary.entries, limit, patience)
                     await look_for_changes(connection, contents)
                     await count_files(link, contents, summary, connection.clock.now())
                     summary = await ask_summary(link)
@@ -177,6 +176,12 @@ async def _count(connection: HomeConnection, patience: float | None) -> tuple[Gr
     except (CapsaError, TimeoutError):
         pass  # the claims decide
     return summary, [*lost, *check_gaps(link.gaps.since(mark))]
+
+
+def _allow_for(entries: int, limit: asyncio.Timeout, patience: float | None) -> None:
+    """Extend the time limit in proportion to a large catalog."""
+    if patience is not None and entries > _QUICK_ENTRIES_MAX:
+        limit.reschedule(loop_time() + patience * entries / _QUICK_ENTRIES_MAX)
 
 
 def _is_worth_counting(summary: GradeSummary, connection: HomeConnection) -> bool:

@@ -45,11 +45,14 @@ async def make_snapshot(
 
 
 async def unpin(connection: HomeConnection, key: str) -> None:
-    """Let the rules forget the pinned snapshots and late backups of a folder and of those in it; without a key, all."""
+    """Let the rules forget the pinned snapshots of a folder and of those in it; without a key, all.
+
+    A late backup is acknowledged only by the name of its own folder: its files may be nowhere else.
+    """
     snapshots = await find_snapshots(connection)
     meant = [one for one in snapshots if not key or f"{one.prefix}/".startswith(f"{key}/")]
     for late in await find_late_backups(connection, snapshots):
-        if late in meant:
+        if late.prefix == key:
             note_continued_from(connection.home.root, late)
     if pinned := [one for one in meant if (one.name, one.device) == (PINNED, connection.home.node)]:
         async with snapshot_service(connection) as service:

@@ -22,6 +22,7 @@ from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.errors import CapsaError
 
 _NOTE: Final = "inherited backups"
 
@@ -35,9 +36,14 @@ class _Folder(Struct, frozen=True, array_like=True):
     """The id of the newest snapshot of a later run."""
 
 
-def note_continued_from(root: Path, snapshot: StoredSnapshot) -> None:
-    """Note that the owner has the files of another computer's snapshot, or does without them."""
+def note_continued_from(root: Path, snapshot: StoredSnapshot, *, complete: bool = True) -> None:
+    """Note that the owner has the files of another computer's snapshot, or does without them.
+
+    A restore that is not `complete` acknowledges no late backup.
+    """
     folders, name = _read(root), _name_of(snapshot.prefix)
+    if name in folders and not complete:
+        return
     if snapshot.run and snapshot.run.lamport > folders.get(name, _Folder(-1)).lamport:
         _write(root, folders | {name: _Folder(snapshot.run.lamport)})
 
@@ -59,7 +65,8 @@ async def find_late_backups(connection: HomeConnection, snapshots: Sequence[Stor
             folders[name] = _Folder(known, last.id)
             late.append(last)
     if folders != before:
-        _write(root, folders)
+        with suppress(CapsaError):  # a full disk must not keep the rules from freeing space
+            _write(root, folders)
     return late
 
 
@@ -70,7 +77,7 @@ def check_late_backups(root: Path) -> list[Finding]:
             "backup",
             Level.WARNING,
             f"Snapshot {snapshot} of the computer that this one replaces is later than the backup that was restored.",
-            f"Get its files with 'capsa restore FOLDER --at {snapshot} -o DIR', then run 'capsa meant'.",
+            f"Get its files with 'capsa restore FOLDER --at {snapshot} -o DIR', then run 'capsa meant FOLDER'.",
         )
         for snapshot in (folder.late[:ID_SHOWN] for folder in _read(root).values() if folder.late)
     ]
@@ -87,4 +94,4 @@ def _read(root: Path) -> dict[bytes, _Folder]:
 
 
 def _write(root: Path, folders: dict[bytes, _Folder]) -> None:
-    HomeNotes(root).write(_NOTE, msgspec.msgpack.encode(folders))
+    HomeNotes(root).write_durably(_NOTE, msgspec.msgpack.encode(folders))

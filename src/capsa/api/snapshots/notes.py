@@ -14,14 +14,15 @@ from blake3 import blake3
 
 from capsa.api.home.running_node import RETRY_SECONDS
 from capsa.core.copies.reconciliation import WEEK_SECONDS
-from capsa.errors import DiskError
+from capsa.errors import DiskError, from_os_error
+from capsa.stores.ownership import make_folder, write_file
 
 _FOLDER: Final = "snapshots"
 _RECONCILED: Final = "reconciled"
 
 
 class HomeNotes:
-    """Notes in files of the home, which can be deleted at any time."""
+    """Notes in files of the data directory. A missing note reads as empty."""
 
     def __init__(self, root: Path) -> None:
         self._folder = root / _FOLDER
@@ -32,7 +33,16 @@ class HomeNotes:
         except OSError:
             return b""
 
+    def write_durably(self, name: str, data: bytes) -> None:
+        """Write a note that protects data, so that it survives power loss. Raises `CapsaError` if the disk refuses."""
+        try:
+            make_folder(self._folder)
+            write_file(self._folder / name, data)
+        except OSError as error:
+            raise from_os_error(error, f"{self._folder / name} cannot be written") from None
+
     def write(self, name: str, data: bytes) -> None:
+        """Write a note that only saves work, if the disk takes it."""
         new = self._folder / f"{name}.new"
         with suppress(OSError):
             self._folder.mkdir(mode=0o700, exist_ok=True)

@@ -232,7 +232,7 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
         notes.append(
             f"The replaced computer's snapshot{name_snapshot(done.late)} is later than the backup that was restored. "
             f"Get its files with 'capsa restore {quote(done.key)} --at {done.late.id[:ID_SHOWN]} -o DIR', "
-            "then run 'capsa meant'."
+            f"then run 'capsa meant {quote(done.key)}'."
         )
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired

@@ -18,9 +18,9 @@ EXPLANATION: Final = (
     "When half of your files or more, and over twenty, are removed or changed within a day or two, 'capsa status' "
     "reports a risk: ransomware does that. It ends when you restore them, or run this command. Each of your computers "
     "has to be told, so that a thief at one of them cannot silence the others.\n\n"
-    "It also lets the rules forget the snapshots that this computer's backups have pinned, and a replaced computer's "
-    "backup that was found too late to be restored. The pinned snapshots of other computers "
-    "stay until you run it there, or forget them by their ids."
+    "It also lets the rules forget the snapshots that this computer's backups have pinned. The pinned snapshots of "
+    "other computers stay until you run it there, or forget them by their ids. With a FOLDER, it also acknowledges a "
+    "replaced computer's backup of that folder that was found too late to be restored."
 )
 EXAMPLES: Final = (
     ("capsa meant", "accept all removals and changes so far"),
