@@ -107,7 +107,9 @@ class Scene:
             rebalancer=SimpleNamespace(evicted=()),
             inheritance=None,
             claim_recovery=SimpleNamespace(
-                taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)
+                taking=lambda _: nullcontext(enter_result=()),
+                review=lambda: asyncio.sleep(0),
+                uncounted=lambda: asyncio.sleep(0, set()),
             ),
         )
         stage = self.stage
