@@ -210,6 +210,34 @@ def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() 
     simulate(main, 0)
 
 
+@pytest.mark.gate
+def test_a_whole_branch_is_continued_when_the_pages_of_a_higher_one_are_lost() -> None:
+    async def root(client: SimulatedClient) -> bytes:
+        return bytes(await client.link.fetch((await client.files.catalog.contents()).roots[client.files.device].id))
+
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        for name in ("one", "two"):
+            await circle.put("ann", {name: b"1"})
+        page = await circle.run("ann", root)
+        await circle.host("ann").stop()
+        for disk in (circle.host(name).disk for name in OTHERS):
+            for file, content in disk.contents().items():
+                if "segments" in file and (start := content.find(page)) >= 0:
+                    disk.rot(file, start + len(page) // 2)
+            disk.drop_caches()
+        await use(circle, world, backup, {"alone": b"2"}, alone=True)
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        await asyncio.sleep(60)
+        await circle.put("ann", {"later": b"3"})
+        assert (await agree(circle, "ann", "desk")).keys() == {"common", "ended", "alone", "later"}
+
+    simulate(main, 0)
+
+
 @pytest.mark.full
 def test_another_device_gives_versions_that_share_a_dot_new_ones_and_a_revocation_ends_the_warning() -> None:
     async def dots(client: SimulatedClient) -> set[object]:

@@ -1,7 +1,8 @@
 """Read the owner's catalog as it is now, according to the heads that the home's node knows.
 
 Where pages of another device cannot be had, the rest of its tree is read together with those of its earlier heads
-(`capsa.core.catalog.gaps`). A home never does so with its own chain, since its next entries would be built on that.
+(`capsa.core.catalog.gaps`). A home never does so with the chain that it continues, since its next entries would be
+built on that.
 """
 
 from __future__ import annotations
@@ -233,11 +234,28 @@ class CurrentContents(Contents):
         """
         for head in self.heads:
             if head.owner == self._keys.owner and head != self.newest[head.device] and head not in self.branches:
-                branch = self.branches[head] = await self._compare(head)
+                branch = await self._compare(head)
+                if branch is Branch.LOST and await self._outlives_newest(head):
+                    branch = Branch.BEYOND
+                self.branches[head] = branch
                 if branch is Branch.BEYOND:
                     self.roots[NodeId(head.digest)] = self.root_of(head)
                     self.entries += head.entries
                     self.lamport = max(self.lamport, head.lamport)
+
+    async def _outlives_newest(self, head: Head) -> bool:
+        """Whether a branch is whole, while pages of its device's newest tree are lost; if so, read the rest of that.
+
+        The device then continues in a new chain, as after any fork, and builds nothing on the incomplete tree.
+        """
+        branch, newest_root = self.root_of(head), self.roots[head.device]
+        if branch is None or newest_root is None or await self._gather([branch]):
+            return False
+        missing = await self._gather([newest_root])
+        if not missing or not all(missing.values()):
+            return False
+        self.roots[head.device] = await self._prune(newest_root, missing)
+        return True
 
     async def _compare(self, head: Head) -> Branch:
         try:
