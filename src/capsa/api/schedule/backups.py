@@ -65,11 +65,13 @@ async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = 
     """Store what this computer backs up, unless the network has that; add marks of folders that are `settled`."""
     root, node = connection.home.root, connection.home.node
     async with snapshots_turn(root, _SETTINGS_LOCK):
-        records = await read_settings_records(connection.link, await connection.contents(), frozenset({node}))
+        contents = await connection.contents()
+        records = await read_settings_records(connection.link, contents, frozenset({node}))
+        is_lost = not records and await find_recorded(contents, [node])
         stored = records.get(node, SettingsRecord(VERSION, node))
         marks = tuple(dict.fromkeys((*stored.settled, *settled)))[-SETTLED_MAX:]
         current = replace(settings_record(root, node, read_settings(root), connection.clock.now()), settled=marks)
-        if is_outdated(stored, current):
+        if is_lost or is_outdated(stored, current):
             await write_settings_record(connection.files(), stored := current)
         note_settings(root, stored)
 

@@ -128,6 +128,8 @@ async def backup(
         records = read_records(root)
         history = run_of(done).after(history_of(rule, records.folders, began), began)
         write_records(root, replace(records, folders={**records.folders, key: history}))
+    if not dry_run:
+        await _tell_others(connection)  # as each scheduled run does: the stored settings may be lost
     return done
 
 
