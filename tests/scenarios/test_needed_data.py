@@ -18,7 +18,7 @@ from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.what_if import predict
-from capsa.api.files.put import put_folder
+from capsa.api.files.put import NewFile, put_folder, write_several
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
@@ -26,6 +26,7 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
 from capsa.api.publications.sharing import share
+from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
@@ -34,12 +35,12 @@ from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
-from capsa.client.puts.jobs import ignore_progress
+from capsa.client.puts.jobs import PutOptions, ignore_progress
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
-from capsa.client.snapshots.settings import write_settings_record
+from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backups import VERSION, SettingsRecord
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
@@ -569,6 +570,40 @@ def test_the_backup_of_a_revoked_computer_is_named_though_its_schedule_is_lost(a
         await net.add("laptop", of="ann")
         await net.at("laptop", revoke, net.node("ann"), now=True)
         assert "The backup of docs from ann is stopped" in (await net.health("laptop")).sentence
+
+
+def test_a_backup_stores_the_lost_record_of_the_schedule_again(among):
+    @among()
+    async def story(net):
+        async def readable(home):
+            return await read_settings_records(home.link, await home.contents(), frozenset({home.home.node}))
+
+        async def record(home):
+            return (await anext((await home.contents()).scan_all(".capsa-settings"))).snapshots[0].root
+
+        net.write(thesis=3000)
+        await net.at("ann", lambda home: write_settings_record(home.files(), SettingsRecord(VERSION, home.home.node)))
+        await net.rot(await net.at("ann", record))
+        assert not await net.at("ann", readable)
+        await net.at("ann", backup, net.docs, None, {})
+        assert await net.at("ann", readable)
+
+
+def test_a_snapshot_shows_what_its_run_read_though_another_version_is_stored_meanwhile(among, monkeypatch):
+    @among()
+    async def story(net):
+        async def overtaken(snapshot):
+            other = [NewFile("docs/thesis", b"from another computer")]
+            await write_several(snapshot._connection, other, PutOptions(new_version=True))
+            return await compare(snapshot)
+
+        net.write(thesis=3000, letter=2000)
+        compare = RunSnapshot.compare
+        with monkeypatch.context() as patch:
+            patch.setattr(RunSnapshot, "compare", overtaken)
+            await net.back_up()
+        assert (await net.back_up()).stored == 1
+        await net.check_restores()
 
 
 def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):

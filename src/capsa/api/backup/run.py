@@ -341,7 +341,7 @@ class _Run:
         """Forget by the rules, reconcile, and compact; note it if the next run may find nothing to do."""
         connection, rule, order, done = self._connection, self._rule, self._order, self._done
         last = done.snapshot or snapshot.before
-        is_left = done.failed or done.busy or done.away or done.remote or done.left_undone
+        is_left = done.failed or done.busy or done.away or done.remote or done.left_undone or snapshot.is_overtaken
         if rest is not None and last is not None and done.copies == rest.copies and not is_left:
             await rest.note(last.id)
         with suppress(CapsaError):  # the backup is complete, and the keep rules look for themselves

@@ -142,13 +142,13 @@ class PutRun:
         """Store files, and have the home remember where they were found."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
-            self._note(stored.key, stored.error)
+            self._note(stored.key, stored.error, stored.version)
             yield stored
         await self._origins.flush(files.journal)
 
-    def _note(self, key: str, error: CapsaError | None) -> None:
+    def _note(self, key: str, error: CapsaError | None, version: str = "") -> None:
         if self._sources.findings is not None:
-            self._sources.findings.note(key, error, is_folder=key in self._folders)
+            self._sources.findings.note(key, error, is_folder=key in self._folders, version=version)
 
     def _expected(self, job: Job) -> Job:
         self._origins.expect(job)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice
 from shlex import quote
@@ -18,9 +19,11 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.mounts import Mounts
 from capsa.client.puts.walk import Skipped, shown, walk
+from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import count_changes, newest_first
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.snapshots.runs import PINNED, RunRecord, Tally, fewest_files, first_few
 from capsa.core.text.quantities import count_of
@@ -45,6 +48,8 @@ class RunSnapshot:
         self._lamport = 0
         self.away: list[str] = []
         """The keys of the disks in the folder that are not mounted, and keep their files."""
+        self.is_overtaken = False
+        """Whether a version that the run read is no longer the current one."""
 
     @classmethod
     async def open(cls, connection: HomeConnection, sources: PutSources, path: str) -> RunSnapshot:
@@ -91,8 +96,8 @@ class RunSnapshot:
         self.away = [key for key in self.away if await contents.is_folder(key)]
         self._findings.passed.update(self.away)
         with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
-            return await count_changes(self._listing(), contents, self.key, self._shows)
-        return await count_changes(Contents(self._connection.link, {}), contents, self.key, self._shows)
+            return await count_changes(self._listing(), contents, self.key, self._shown)
+        return await count_changes(Contents(self._connection.link, {}), contents, self.key, self._shown)
 
     async def pin_before(self) -> Snapshot | None:
         """Keep the snapshot before from all rules; one of another computer as a copy, since only that may change it."""
@@ -106,7 +111,7 @@ class RunSnapshot:
     async def make(self, *, owns: bool = False) -> Snapshot:
         """Make the snapshot, after `compare`."""
         async with snapshot_service(self._connection) as service:
-            made = await service.make(self.key, run=self.record(owns=owns), shows=self._shows)
+            made = await service.make(self.key, run=self.record(owns=owns), shown=self._shown)
         return await check_snapshot(self._connection, Snapshot.of(made))
 
     async def repeat(self) -> Snapshot | None:
@@ -141,6 +146,16 @@ class RunSnapshot:
             disks=first_few(sorted({*self.away, *entered})),
             whole=all(len(first_few(some)) == len(some) for some in (unread, patterns)),
         )
+
+    def _shown(self, view: KeyView) -> Sequence[VersionEntry]:
+        """Return what the run read under a key, even if another command or computer has stored a version since."""
+        entries = [one for one in current_of(view) if self._shows(one)]
+        for place, entry in enumerate(entries):
+            versions = view.metadata if entry.is_folder_metadata else view.versions
+            if len(versions) > 1:
+                entries[place] = next(filter(self._findings.was_read, versions), entry)
+                self.is_overtaken |= entries[place] != entry
+        return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 
     def _shows(self, version: VersionEntry) -> bool:
         """Whether a version was found; or is like a file that was not stored, which may be itself under a new name."""

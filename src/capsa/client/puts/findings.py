@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capsa.client.catalog.versions import version_id
 from capsa.client.puts.mounts import Mounts
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import folders_of
@@ -14,6 +15,7 @@ class Findings:
 
     def __init__(self) -> None:
         self._stored = HashSet()
+        self._versions = HashSet()
         self.failed: set[str] = set()
         """Files and folders that could not be read or stored."""
         self.passed: set[str] = set()
@@ -23,10 +25,14 @@ class Findings:
         self.mounts: dict[str, Mounts] = {}
         """By the path of each folder, its file systems when the put entered it."""
 
-    def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False) -> None:
-        """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found."""
+    def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: str = "") -> None:
+        """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found.
+
+        `version` is the id of the version that has what was read.
+        """
         if error is None:
             self._stored.add((key, is_folder))
+            self._versions.add(version)
         if error is None or isinstance(error, NotFoundError):
             self.failed.discard(key)
         else:
@@ -35,6 +41,10 @@ class Findings:
     def has(self, key: str) -> bool:
         """Whether a file or folder was found, and is stored."""
         return (key, False) in self._stored or (key, True) in self._stored
+
+    def was_read(self, version: VersionEntry) -> bool:
+        """Whether this version has what the put found on the disk."""
+        return version_id(version) in self._versions
 
     def shows(self, version: VersionEntry) -> bool:
         """Whether the snapshot has a current version: it was found, or it is the last of one that was not read."""

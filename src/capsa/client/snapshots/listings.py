@@ -6,8 +6,8 @@ leaves the catalog had last time; without that note, all keys are compared.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
-from typing import Final, Protocol
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Final, Protocol, TypeAlias
 
 from blake3 import blake3
 
@@ -30,6 +30,9 @@ _VERSIONS_TOGETHER: Final = 1024
 _PAGES_TOGETHER: Final = 32
 _NAME_SIZE: Final = 8
 """Bytes of a leaf's id that are noted: two of a million leaves have the same once in thirty million catalogs."""
+
+Shown: TypeAlias = Callable[[KeyView], Sequence[VersionEntry]]
+"""Returns the entries of a key that a listing has, in the order of their dots."""
 
 
 class Notes(Protocol):
@@ -60,8 +63,16 @@ async def find_changed(contents: Contents, seen: bytes) -> tuple[KeyRanges, byte
     return KeyRanges(ranges), b"".join(names)
 
 
-async def current_in(contents: Contents, folder: str, span: KeyRange) -> AsyncIterator[list[VersionEntry]]:
-    """Yield the current versions of a folder's keys in a span, and the metadata of folders, in order.
+def current_of(view: KeyView) -> Sequence[VersionEntry]:
+    """Return the current version of a key and the metadata of its folder, as far as it has these."""
+    current = () if view.current is None else view.versions[:1]
+    return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
+
+
+async def current_in(
+    contents: Contents, folder: str, span: KeyRange, shown: Shown = current_of
+) -> AsyncIterator[list[VersionEntry]]:
+    """Yield the versions that are `shown` of a folder's keys in a span, in order.
 
     Each list but the last has more entries than a leaf holds.
     """
@@ -71,16 +82,11 @@ async def current_in(contents: Contents, folder: str, span: KeyRange) -> AsyncIt
             continue
         cursor = UnionCursor(contents.roots.values(), both)
         while views := await contents.drive(cursor.next_keys(_VERSIONS_TOGETHER)):
-            found += [entry for view in views for entry in _shown(view)]
+            found += [entry for view in views for entry in shown(view)]
             if len(found) >= _VERSIONS_TOGETHER:
                 yield found
                 found = []
     yield found
-
-
-def _shown(view: KeyView) -> Sequence[VersionEntry]:
-    current = () if view.current is None else view.versions[:1]
-    return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
 
 
 def note_name(recorder: Recorder, subject: str) -> str:

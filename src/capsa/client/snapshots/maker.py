@@ -22,7 +22,9 @@ from capsa.client.puts.file_writer import Files
 from capsa.client.snapshots.forget import Forgetter
 from capsa.client.snapshots.listings import (
     Notes,
+    Shown,
     current_in,
+    current_of,
     find_changed,
     new_claim_in,
     note_name,
@@ -98,12 +100,12 @@ class SnapshotService:
         earlier: StoredSnapshot | None = None,
         *,
         run: RunRecord | None = None,
-        shows: Callable[[VersionEntry], bool] | None = None,
+        shown: Shown = current_of,
     ) -> StoredSnapshot:
         """Make a snapshot of all that lies under a key, of everything if that is empty.
 
         It shows what is stored now or, if an `earlier` one is given, what that shows. That of a `run` over a folder has
-        only the versions for which `shows` is true. One that is shared has no attributes.
+        only the versions that are `shown`. One that is shared has no attributes.
         """
         await self._forgetter.tidy()
         contents: Contents = await self._recorder.contents()
@@ -119,7 +121,7 @@ class SnapshotService:
         before = _last_of(found, prefix)
         run = earlier.run if earlier and name != SHARED else run
         record = self._begin(prefix, name, found).made_by(self._recorder.owner.device, run)
-        is_catalog = earlier is None and shows is None and name != SHARED
+        is_catalog = earlier is None and shown is current_of and name != SHARED
         seen = self._seen(prefix, before.record if before else None) if is_catalog else b""
         if seen and (await glance_at_summary(self._recorder.link)).suspects_loss:
             seen = b""  # no leaf is taken over unread
@@ -128,14 +130,14 @@ class SnapshotService:
         changed, now_seen = await find_changed(contents, seen)
         begun = await self._files.write(record)
         try:
-            whole = await self._write(record, contents, before, changed if seen else None, shows=shows)
+            whole = await self._write(record, contents, before, changed if seen else None, shown=shown)
         except (IntegrityError, NotFoundError, UnreachableError) as error:
             if before is None or isinstance(error, LostConnectionError):
                 raise
             # Some of its pages cannot be read. What was claimed until now is released, and all is claimed anew.
             await self._forgetter.tidy()
             begun = await self._files.write(record := replace(record, batch=self._begin(prefix, name, found).batch))
-            whole = await self._write(record, contents, None, None, shows=shows)
+            whole = await self._write(record, contents, None, None, shown=shown)
         if before and before.record.lacking:  # this one may show the same
             [counted] = await recount(self._recorder.link, [StoredSnapshot(begun.entry, whole)], record.device)
             whole = counted.record
@@ -201,7 +203,7 @@ class SnapshotService:
         before: StoredSnapshot | None,
         changed: KeyRanges | None,
         without: Sequence[KeyRange] = (),
-        shows: Callable[[VersionEntry], bool] | None = None,
+        shown: Shown = current_of,
         moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
     ) -> SnapshotRecord:
         """Write and claim a listing; `changed` keys may differ from the snapshot `before`, by default all."""
@@ -210,7 +212,7 @@ class SnapshotService:
         forms = await self._recorder.forms()
         compact = forms.for_members if record.name == SHARED else forms.for_owner
         draft = _Draft(
-            self._recorder, self._claimer, contents, record, known, base, without, shows, moved, compact=compact
+            self._recorder, self._claimer, contents, record, known, base, without, shown, moved, compact=compact
         )
         for span, leaf in spans_of(leaves):
             if leaf is None or changed is None or changed.within(span) or await draft.has_unclaimed(leaf):
@@ -306,12 +308,12 @@ class _Draft:
         known: dict[bytes, PageRef],
         base: SnapshotRecord | None,
         without: Sequence[KeyRange],
-        shows: Callable[[VersionEntry], bool] | None,
+        shown: Shown,
         moved: Mapping[Identity, VersionEntry],
         *,
         compact: bool,
     ) -> None:
-        """Begin with the `known` pages of the snapshot before it; leave out `without`, and all but what it `shows`.
+        """Begin with the `known` pages of the snapshot before it; leave out `without`, and all that is not `shown`.
 
         The versions that were `moved` to other packs take the places of their old entries.
         """
@@ -325,7 +327,7 @@ class _Draft:
         self._ends = LeafEnds(compact=compact)
         self._base = base
         self._without = without
-        self._shows = shows
+        self._shown = shown
         self._waiting: list[VersionEntry | Child] = []
         """What is written once the requests are claimed."""
         self._requests: list[ClaimRequest] = []
@@ -348,10 +350,10 @@ class _Draft:
         claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
         for entry in before:
             self._count(entry, -1)
-        async for found in current_in(self._contents, self._record.prefix, span):
+        async for found in current_in(self._contents, self._record.prefix, span, self._shown):
             entries = [
                 describe(entry, b"") if self._record.name == SHARED else entry
-                for entry in filter(self._shows, map(self._followed, found) if self._moved else found)
+                for entry in (map(self._followed, found) if self._moved else found)
                 if not any(entry.key in keys for keys in self._without)
             ]
             for entry in entries:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Iterable, Sequence
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.snapshots.listings import current_in
+from capsa.client.snapshots.listings import Shown, current_in, current_of
 from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
 from capsa.core.snapshots.differences import content_of
 from capsa.core.snapshots.runs import Tally
 
@@ -19,8 +20,8 @@ def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
     return sorted(snapshots, key=lambda one: (one.run.lamport if one.run else -1, one.created, one.number))[::-1]
 
 
-async def count_changes(before: Contents, now: Contents, folder: str, shows: Callable[[VersionEntry], bool]) -> Tally:
-    """Compare what a snapshot showed of a folder with those current versions that the next one `shows`."""
+async def count_changes(before: Contents, now: Contents, folder: str, shown: Shown) -> Tally:
+    """Compare what a snapshot showed of a folder with the versions that are `shown` by the next one."""
     tally, olds = Tally(), _in_order(before, folder)
     old = await anext(olds, None)
 
@@ -31,10 +32,12 @@ async def count_changes(before: Contents, now: Contents, folder: str, shows: Cal
         tally.gone += is_gone and not old.is_folder_metadata
         old = await anext(olds, None)
 
-    async for new in _in_order(now, folder):
-        if not shows(new):
-            tally.unshown += 1
-            continue
+    def counted(view: KeyView) -> Sequence[VersionEntry]:
+        entries = shown(view)
+        tally.unshown += len(current_of(view)) - len(entries)
+        return entries
+
+    async for new in _in_order(now, folder, counted):
         while old is not None and _place(old) < _place(new):
             await pass_old(is_gone=True)
         if old is None or _place(old) != _place(new):
@@ -54,7 +57,7 @@ def _place(version: VersionEntry) -> tuple[str, bool]:
     return version.key, version.is_folder_metadata
 
 
-async def _in_order(contents: Contents, folder: str) -> AsyncIterator[VersionEntry]:
-    async for some in current_in(contents, folder, KeyRange()):
+async def _in_order(contents: Contents, folder: str, shown: Shown = current_of) -> AsyncIterator[VersionEntry]:
+    async for some in current_in(contents, folder, KeyRange(), shown):
         for version in sorted(some, key=_place):
             yield version
