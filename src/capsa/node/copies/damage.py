@@ -77,9 +77,13 @@ class KnownDamage(Component):
         with suppress(DiskError):
             for some in batched(sorted(nowhere), LIST_MAX):
                 nowhere.difference_update(await self._segments.present(some))
-            async for part in self._parts_of(await self._claims_on(sorted(nowhere))):
+            covering = set(await self._claims_on(sorted(nowhere)))
+            async for part in self._parts_of(sorted(covering)):
+                # No loss is struck from the receipts for released claims.
+                counted = covering.intersection(await self._on_disk(self._copies.counted_claims, part.digest))
+                valid = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in counted)
                 for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
-                    nowhere.difference_update(part.ids[index] for index in indexes_of(bits) if node in members)
+                    nowhere.difference_update(part.ids[index] for index in indexes_of(bits & valid) if node in members)
         return {item.claim for item in items} - {item.claim for item in items if not nowhere.isdisjoint(item.ids)}
 
     async def _damaged_here(self) -> list[BlockId]:
