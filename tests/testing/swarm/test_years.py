@@ -94,3 +94,14 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
     failed = [account for account in accounts if account.invariant]
     command = "PYTHONPATH=src .venv/bin/python -m capsa.testing.world --workload years --replay"
     assert not failed, "\n".join(f"{format_account(account)}\n  {command} {account.seed}" for account in failed)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "seed",
+    [110082, 110158, 110302],
+    ids=["a superseded schedule is lost", "a schedule was released", "a receipt outlives its claim and block"],
+)
+def test_lives_with_a_rare_coincidence_end_well(seed):
+    [account] = run_seeds([seed], jobs=1, workload=YEARS)
+    assert not account.invariant, format_account(account)

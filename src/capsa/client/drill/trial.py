@@ -160,9 +160,10 @@ class Trial:
 
     async def _versions(self, there: CurrentContents) -> AsyncIterator[tuple[VersionEntry, VersionEntry]]:
         """Yield the versions of the catalog, then those that only snapshots show, each with the entry that keeps it."""
-        records = [entry async for view in there.scan_all(OWN_FILES) for entry in view.snapshots]
-        missing = await self._others.gather(BlockId(entry.root) for entry in records)
-        for entry in (one for one in records if one.root in missing and not one.key.startswith(FOLDER + SEPARATOR)):
+        records = [view.snapshots async for view in there.scan_all(OWN_FILES) if view.snapshots]
+        missing = await self._others.gather(BlockId(entry.root) for entries in records for entry in entries)
+        newest = (entries[0] for entries in records)  # a recovery reads no other schedule that a fork has left
+        for entry in (one for one in newest if one.root in missing and not one.key.startswith(FOLDER + SEPARATOR)):
             if await self._is_kept(entry) and not await self._is_written_off(entry):
                 self._miss(Miss(entry.key, await self._why(lost=missing[BlockId(entry.root)])))
         needed = await NeededData.open(self._others, there)

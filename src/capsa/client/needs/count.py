@@ -115,6 +115,8 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         for need, replication in graded:
             if need.claim == UNCLAIMED and need.version and need.version.cap in listed:
                 continue  # the catalog's claim keeps it until the snapshot's is renewed
+            if need.is_schedule and replication.released:
+                continue  # nothing can claim it again, and its computer's next backup after the loss rewrites it
             if need.is_current:
                 files[replication.grade] += 1
             else:  # whether a snapshot has lost something is decided below

@@ -60,6 +60,11 @@ class Need(Struct, frozen=True, gc=False):
         return self.entry if isinstance(self.entry, VersionEntry) and not self.entry.is_snapshot else None
 
     @property
+    def is_schedule(self) -> bool:
+        """Whether it is the record of what a computer backs up."""
+        return isinstance(self.entry, VersionEntry) and self.entry.is_snapshot and not self.snapshots
+
+    @property
     def is_current(self) -> bool:
         """Whether it is the current version of a file in the catalog."""
         return self.view is not None and self.entry is self.view.current
