@@ -39,6 +39,7 @@ from capsa.client.puts.jobs import PutOptions, ignore_progress
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
+from capsa.client.puts.walk import walk
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backups import VERSION, SettingsRecord
@@ -46,6 +47,7 @@ from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
@@ -604,6 +606,26 @@ def test_a_snapshot_shows_what_its_run_read_though_another_version_is_stored_mea
             await net.back_up()
         assert (await net.back_up()).stored == 1
         await net.check_restores()
+
+
+def test_removing_a_folder_also_removes_metadata_that_has_no_files(among):
+    @among()
+    async def story(net):
+        async def metadata(home):
+            return [view.key async for view in (await home.contents()).scan_all("docs") if view.metadata]
+
+        async def store_without_files(home):
+            jobs = [job for job in walk(str(net.docs), "docs") if job.folder_metadata]
+            return [one async for one in home.files().put(jobs)]
+
+        async def remove(home):
+            return [one async for one in home.files().remover.remove_under(Selection("docs"))]
+
+        net.write(thesis=3000)
+        await net.at("ann", store_without_files)
+        assert await net.at("ann", metadata) == ["docs"]
+        await net.at("ann", remove)
+        assert not await net.at("ann", metadata)
 
 
 def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):

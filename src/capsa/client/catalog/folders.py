@@ -28,10 +28,17 @@ async def forget_folders(
 
     `index` counts the entries of the same head before them. Retained metadata stays.
     """
+    return await forget_metadata(transaction, folders_around(removed), removed, index=index, now=now)
+
+
+async def forget_metadata(
+    transaction: CatalogTransaction, folders: Iterable[str], removed: Collection[str], *, index: int, now: float
+) -> tuple[list[RemovalEntry], list[VersionEntry]]:
+    """Return the same for those of some `folders` that have no files besides the `removed` ones."""
     entries: list[RemovalEntry] = []
     gone: list[VersionEntry] = []
     in_order = sorted(removed)
-    views = await transaction.before.look_up_all(folders_around(removed))
+    views = await transaction.before.look_up_all(folders)
     for key in sorted(key for key, view in views.items() if view.metadata)[:_FOLDERS_MAX]:
         going = [entry for entry in views[key].metadata if entry.retain_until <= now][:REMOVES_MAX]
         if going and not await _keeps_files(transaction.before, key, removed, in_order):

@@ -12,8 +12,9 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.folders import forget_folders
+from capsa.client.catalog.folders import forget_folders, forget_metadata
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.versions import pick, version_id
 from capsa.client.catalog.writer import Expected
@@ -86,6 +87,21 @@ class Remover:
                 for outcome in outcomes:
                     yield outcome
                 rest = rest.after(max(outcome.key for outcome in outcomes))
+        if not only_hidden:
+            await self._forget_empty_folders(selection)
+
+    async def _forget_empty_folders(self, selection: Selection) -> None:
+        """Remove the metadata of folders that had no files to remove, as when none of them could be stored."""
+
+        async def forget(transaction: CatalogTransaction, *, folders: Sequence[str]) -> None:
+            transaction.before.check_whole("Nothing can be removed now")
+            entries, gone = await forget_metadata(transaction, folders, (), index=0, now=self._recorder.clock.now())
+            if entries:
+                await transaction.publish(entries, ended=[entry.claim for entry in gone])
+
+        views = (await self._recorder.contents()).scan_folder(selection.key)
+        async for some in abatched((view.key async for view in views if view.metadata), KEYS_MAX):
+            await self._recorder.transact(partial(forget, folders=some))
 
     async def preview(self, keys: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
         """Yield what `remove` would do, without doing it."""
