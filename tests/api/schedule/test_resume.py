@@ -558,7 +558,7 @@ async def test_without_a_readable_record_the_snapshots_name_the_folders(house):
         await SnapshotFiles(files.recorder, files.journal).write_files({key: (1, b"\x92\x02no record")}, {})
     new = await house.next("new", "laptop")
     [paused] = new.recovered.backups.folders
-    assert (paused.key, paused.schedule, paused.target) == ("work/documents", "", str(new.user / "documents"))
+    assert (paused.key, paused.schedule, paused.target) == ("work/documents", "unknown", str(new.user / "documents"))
     async with new.client() as client:
         await client.restore_backup("work/documents", new.documents)
         await client.resume_backup("work/documents", new.documents)
