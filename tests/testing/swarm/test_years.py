@@ -99,8 +99,13 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302],
-    ids=["a superseded schedule is lost", "a schedule was released", "a receipt outlives its claim and block"],
+    [110082, 110158, 110302, 130005],
+    ids=[
+        "a superseded schedule is lost",
+        "a schedule was released",
+        "a receipt outlives its claim and block",
+        "a computer drops inherited blocks",
+    ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):
     [account] = run_seeds([seed], jobs=1, workload=YEARS)

@@ -336,20 +336,27 @@ class Auditor(Component):
             if held != known.held and known.confirmed:
                 released = set(await self._storage.segments.released_in(part.digest))
                 lacking = [part.blocks[index] for index in indexes_of(known.held & ~held)]
-                blamed = await self._blamed(part, {item.claim for _, _, item in lacking} - released)
+                blamed = await self._blamed(node, part, {item.claim for _, _, item in lacking} - released)
                 lost |= {block for block, _, item in lacking if item.claim not in released}
                 missing |= {block for block, _, item in lacking if item.claim in blamed}
         return len(lost), len(missing)
 
-    async def _blamed(self, part: ClaimPart, claims: set[ClaimId]) -> set[ClaimId]:
+    async def _blamed(self, node: NodeId, part: ClaimPart, claims: set[ClaimId]) -> set[ClaimId]:
         """Return those claims for which a holder that lacks blocks has failed.
 
         It may hand inherited ones to other nodes without a word. Of those that are not here, `_try_one` finds lies.
         """
         if not self._peers.members.is_inherited(part):
             return claims
+        if self._has_inherited_too(node, part):
+            return set()
         short = claims.intersection(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         return short - await self._on_disk(self._state.offloaded.of_part, part.digest)
+
+    def _has_inherited_too(self, node: NodeId, part: ClaimPart) -> bool:
+        """Whether a node is another computer of the owner that may drop its local copy of a part without a word."""
+        members = self._peers.members
+        return members.is_inherited(part) and members.roster.owner_of(node) == part.owner
 
     async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
         """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""
@@ -364,7 +371,7 @@ class Auditor(Component):
                     if await self._survey.sends(node, block):
                         return 0
                     await self._damage.strike({node: {block}}, asking)
-                return int(known.confirmed > 0)
+                return int(known.confirmed > 0 and not self._has_inherited_too(node, part))
         return 0
 
     async def _note(self, part: ClaimPart, node: NodeId, answer: HeldBlocks, asking: OpenQuestion) -> None:
