@@ -516,6 +516,21 @@ async def test_status_tells_of_a_failure_elsewhere_also_once_the_keys_are_locked
         assert "The backup of documents failed on laptop." in (await client.status()).sentence
 
 
+async def test_a_schedule_whose_claim_was_released_is_stored_again_at_once(house):
+    laptop = await house.first()
+    async with laptop.connected() as connection:
+
+        async def stored_claim():
+            await store_settings(connection)
+            view = await (await connection.contents()).look_up(f".capsa-settings/{format_id(connection.home.node)}")
+            return view.snapshots[0].claim
+
+        first = await stored_claim()
+        assert await stored_claim() == first
+        await connection.files().recorder.release([first])
+        assert await stored_claim() != first
+
+
 async def test_locked_keys_notice_that_the_backups_elsewhere_have_ceased(house, monkeypatch):
     laptop = await house.first()
     laptop.write(letter=b"Monday")

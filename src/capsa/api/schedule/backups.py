@@ -30,7 +30,12 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number
-from capsa.client.snapshots.settings import find_recorded, read_settings_records, write_settings_record
+from capsa.client.snapshots.settings import (
+    find_recorded,
+    is_record_released,
+    read_settings_records,
+    write_settings_record,
+)
 from capsa.core.backups import (
     SETTLED_MAX,
     VERSION,
@@ -71,7 +76,7 @@ async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = 
         stored = records.get(node, SettingsRecord(VERSION, node))
         marks = tuple(dict.fromkeys((*stored.settled, *settled)))[-SETTLED_MAX:]
         current = replace(settings_record(root, node, read_settings(root), connection.clock.now()), settled=marks)
-        if is_lost or is_outdated(stored, current):
+        if is_lost or is_outdated(stored, current) or await is_record_released(connection.link, contents, node):
             await write_settings_record(connection.files(), stored := current)
         note_settings(root, stored)
 

@@ -116,7 +116,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
             if need.claim == UNCLAIMED and need.version and need.version.cap in listed:
                 continue  # the catalog's claim keeps it until the snapshot's is renewed
             if need.is_schedule and replication.released:
-                continue  # nothing can claim it again, and its computer's next backup after the loss rewrites it
+                continue  # nothing can claim it again, and its computer's next backup rewrites it
             if need.is_current:
                 files[replication.grade] += 1
             else:  # whether a snapshot has lost something is decided below

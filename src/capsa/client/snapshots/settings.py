@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.client.catalog.contents import Contents
+from capsa.client.copies.replication import ask_replication
 from capsa.client.link import HomeLink
 from capsa.client.puts.file_writer import Files
 from capsa.client.snapshots.lookup import fetch_small
@@ -51,6 +52,12 @@ async def find_recorded(contents: Contents, devices: Collection[NodeId]) -> set[
     """Return those of some devices that stored a record, whether it can be read or not."""
     views = await contents.look_up_all(map(_key_of, devices))
     return {device for device in devices if views[_key_of(device)].snapshots}
+
+
+async def is_record_released(link: HomeLink, contents: Contents, device: NodeId) -> bool:
+    """Whether only the bins have a device's record, as after an old disk image."""
+    claims = [entry.claim for entry in (await contents.look_up(_key_of(device))).snapshots[:1]]
+    return any(one.released for one in (await ask_replication(link, claims)).values())
 
 
 async def write_settings_record(files: Files, record: SettingsRecord) -> None:
