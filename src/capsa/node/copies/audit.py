@@ -348,15 +348,10 @@ class Auditor(Component):
         """
         if not self._peers.members.is_inherited(part):
             return claims
-        if self._has_inherited_too(node, part):
+        if self._peers.members.has_inherited(node, part):
             return set()
         short = claims.intersection(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         return short - await self._on_disk(self._state.offloaded.of_part, part.digest)
-
-    def _has_inherited_too(self, node: NodeId, part: ClaimPart) -> bool:
-        """Whether a node is another computer of the owner that may drop its local copy of a part without a word."""
-        members = self._peers.members
-        return members.is_inherited(part) and members.roster.owner_of(node) == part.owner
 
     async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
         """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""
@@ -371,7 +366,7 @@ class Auditor(Component):
                     if await self._survey.sends(node, block):
                         return 0
                     await self._damage.strike({node: {block}}, asking)
-                return int(known.confirmed > 0 and not self._has_inherited_too(node, part))
+                return int(known.confirmed > 0 and not self._peers.members.has_inherited(node, part))
         return 0
 
     async def _note(self, part: ClaimPart, node: NodeId, answer: HeldBlocks, asking: OpenQuestion) -> None:

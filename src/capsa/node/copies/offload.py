@@ -431,8 +431,8 @@ class Offloader(Component):
         recent = await self._on_disk(self._state.proofs.update, list(part.sizes), passed, failed, self._clock.now())
         held = await self._on_disk(self._copies.held, part.digest)  # known losses are struck from the receipts
         for node in self._liveness.seen_within(offload.PROOF_SECONDS).intersection(held):
-            if self._members.is_inherited(part) and self._members.roster.owner_of(node) == part.owner:
-                continue  # it has inherited the same blocks, and may drop them without telling this node
+            if self._members.has_inherited(node, part):
+                continue
             for index in indexes:
                 if held[node] >> index & 1 and (part.ids[index], node) in recent:
                     found.holders[index].add(node)

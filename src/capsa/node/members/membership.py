@@ -232,6 +232,10 @@ class Members(Component):
         """Whether one of the `revoked_devices` stored a claim part."""
         return part.owner == self._config.owner and part.home in self.revoked_devices()
 
+    def has_inherited(self, node: NodeId, part: ClaimPart) -> bool:
+        """Whether a node has inherited a claim part, too, and so may drop its local copy without telling this one."""
+        return self.is_inherited(part) and self.roster.owner_of(node) == part.owner
+
     def copy_rule(self, owner: bytes) -> CopyRule:
         """Return how many copies an owner's files are to have now."""
         return self.roster.copy_rule(owner)
