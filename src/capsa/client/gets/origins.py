@@ -69,8 +69,9 @@ class RestoredOrigins:
         with suppress(CapsaError):
             views = await self._current.look_up_all(one.key for one, _ in restored)
             others = {key: view.versions for key, view in views.items() if view.current and self._counts(view.current)}
-            # A snapshot shows a version under a claim, and so an id, of its own.
-            listed = [(now, path) for one, path in restored for now in others.get(one.key, ()) if now.dot == one.dot]
+            # Compare by content: the file may have been removed since the snapshot, and stored again unchanged.
+            same = ((_counterpart(one, others.get(one.key, ())), path) for one, path in restored)
+            listed = [(version, path) for version, path in same if version]
             if listed:
                 await self._journal.note_restored(await self._workers.run(Lane.SEAL, self._origins, listed))
 
@@ -84,3 +85,9 @@ class RestoredOrigins:
             Origin(one.key, version_id(one), place_below(path.parts[top:-1]).text_of(part_of(path.name)))
             for one, path in restored
         ]
+
+
+def _counterpart(restored: VersionEntry, versions: Sequence[VersionEntry]) -> VersionEntry | None:
+    """Return the restored version as the catalog has it; if it is gone, the newest one with the same content."""
+    same = [one for one in versions if (one.kind, one.digest) == (restored.kind, restored.digest)]
+    return next((one for one in same if one.dot == restored.dot), next(iter(same), None))
