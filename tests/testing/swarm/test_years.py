@@ -99,12 +99,15 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302, 130005],
+    [110082, 110158, 110302, 130005, 140418, 140285, 140051],
     ids=[
         "a superseded schedule is lost",
         "a schedule was released",
         "a receipt outlives its claim and block",
         "a computer drops inherited blocks",
+        "a restored file was removed and stored again",
+        "a backup drops the local copy of a put",
+        "a schedule is written by hand for a paused backup",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

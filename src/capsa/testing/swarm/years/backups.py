@@ -90,6 +90,8 @@ class Backups:
         options = BackupArguments(keep=self._rules, local_copy="yes" if self._has_local_copy else "no", adopt=True)
 
         async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+            if not self._has_local_copy:
+                self._book.drop_local_copies(home, puts)
             try:
                 async with self._with_rules(connection, home):
                     done = self.results[home] = await backup(connection, folder.path, folder.key, options)
@@ -157,6 +159,8 @@ class Backups:
                 (root / SETTINGS_FILE).write_text(keep)
                 self._date_settings(how.home)
             [rule] = read_settings(root).keep or ()
+            if rule.local_copy == "no":
+                self._book.drop_local_copies(how.home, puts)
             history = history_of(rule, read_records(root).folders, began)
             write_records(root, KeptRecords({rule.key: replace(history, changed=True)}))
             order = RunOrder(str(root), rule, history, 0.0, snapshot=True, forget=self._rules)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from blake3 import blake3
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from capsa.api.results import StoredFile
 from capsa.core.catalog.heads import keep
@@ -25,6 +25,8 @@ class Acknowledged(Struct, frozen=True):
     key: str
     put: Put
     copies: int
+    dropped: bool = False
+    """Whether the owner has since told the computer that stored it to drop its local copy."""
 
 
 class Loss(Struct, frozen=True):
@@ -118,6 +120,12 @@ class Book:
     def lower_copies(self, copies: int) -> None:
         """Note that the owner wants only so many copies from now on, the home's included."""
         self.complete = [replace(one, copies=min(one.copies, copies)) for one in self.complete]
+
+    def drop_local_copies(self, home: str, keys: Collection[str]) -> None:
+        """Note that the owner backs up files with `--local-copy no`: their other copies must still outlive losses."""
+        self.complete = [
+            replace(one, dropped=True) if one.key in keys and one.put.device == home else one for one in self.complete
+        ]
 
     # --- old disk images, and rot
 
@@ -217,9 +225,11 @@ class Book:
         known = [*map(cast.knowledge, cast.members)]
         look = cast.oracle.look(known, keep(head for one in known for head in one.heads))  # as when all have met
         found = {key: self._found(look, key) for key in self.ledger.keys}
-        for key, put, copies in ((one.key, one.put, one.copies) for one in self.complete if not self.forks):
+        for key, put, copies, dropped in map(astuple, () if self.forks else self.complete):
             self._excuse_superseded(look, key)
             lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cast.revoked
+            if dropped:
+                lost.add(put.device)
             if put.status is PutStatus.STORED and put.content not in found[key] and len(lost) < copies:
                 violated(Invariant.READS_BACK, f"{key} had {copies} copies, and is gone with {', '.join(sorted(lost))}")
         for key, contents in found.items():

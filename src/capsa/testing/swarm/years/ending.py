@@ -21,6 +21,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.health.diagnosis.findings import Level
 from capsa.core.health.files import SECOND_COPY, Safety
+from capsa.errors import CapsaError
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
@@ -148,6 +149,10 @@ class Ending:
         """Back up a computer's folder as it is, and restore that: a file that is still in the folder is not lost."""
         await self._backups.by_hand(Command(home), self._chance, change=False)
         done = self._backups.results.get(home)
+        if isinstance(done, CapsaError) and "capsa resume" in done.hint:  # the owner follows that advice
+            await self._backups.settle(home, self._chance)
+            await self._backups.by_hand(Command(home), self._chance, change=False)
+            done = self._backups.results.get(home)
         if not isinstance(done, BackupSummary) or done.failed or done.snapshot is None:
             violated(Invariant.BACKUP_HEALS, f"{home} cannot back up: {done!r}")
         await self._restores.check(home, done.snapshot, Invariant.BACKUP_HEALS)
