@@ -24,7 +24,7 @@ PUBLIC = {
         Drill Miss
         Computer Replacement
         Backup Backups Restoration Resumption
-        BackupArguments BackupSummary RestoreArguments RestoreSummary
+        ArchiveArguments BackupArguments BackupSummary RestoreArguments RestoreSummary
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

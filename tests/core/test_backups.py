@@ -44,7 +44,7 @@ def test_a_record_is_written_and_read_as_ever():
 
 def test_a_record_of_a_later_capsa_is_read_as_far_as_it_is_understood():
     longer = [*msgspec.msgpack.decode(RECORD.encode()), "more"]
-    longer[3][0].append(["before", "after"])
+    longer[3][0] += [[], [], None, False, ["before", "after"]]
     assert SettingsRecord.parse(msgspec.msgpack.encode(longer)) == RECORD
 
 

@@ -100,7 +100,7 @@ def test_a_failed_run_changes_nothing_but_the_reason() -> None:
     before = FolderHistory(1.0, 50.0, 7)
     after = Run(problem="it is empty").after(before, 60.0)
     assert after == FolderHistory(1.0, 50.0, 7, problem="it is empty")
-    assert Run(8, 1, 1).after(after, 70.0) == FolderHistory(1.0, 70.0, 9, 1)
+    assert Run(9, 1).after(after, 70.0) == FolderHistory(1.0, 70.0, 9, 1)
 
 
 def test_who_asks_is_told_since_when_a_folder_was_not_stored_and_why() -> None:

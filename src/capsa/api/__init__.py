@@ -35,7 +35,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
-    from capsa.api.backup.restore import RestoreArguments, RestoreSummary
+    from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
     from capsa.api.backup.run import BackupSummary
     from capsa.api.blocking_client import Client
     from capsa.api.copies.compaction import Compaction
@@ -106,6 +106,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Absence",
     "Album",
+    "ArchiveArguments",
     "AsyncClient",
     "AsyncStoredFile",
     "Backup",

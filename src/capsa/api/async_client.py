@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import BinaryIO, Self, Unpack
 
 from capsa.api.backup.mass_changes import confirm_changes
-from capsa.api.backup.restore import RestoreArguments, RestoreSummary, restore_folder
+from capsa.api.backup.restore import dismiss_restore, restore_folder
+from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
+from capsa.api.backup.restore_tar import restore_as_tar
 from capsa.api.backup.run import BackupSummary
 from capsa.api.backup.visits import OnWait, ignore_waiting
 from capsa.api.catalog import listing
@@ -195,11 +197,27 @@ class AsyncClient(OpenHome):
         It does not ask before it overwrites or deletes: `dry_run` tells what it would. With `wait`, `on_wait` gets the
         names of the computers that it waits for, and none when it continues.
         """
-        if in_place == bool(target):
-            raise UsageError("Say where to restore it.", "Give either a target or in_place=True.")
+        if in_place + bool(target) + bool(options.get("into")) != 1:
+            raise UsageError("Say where to restore it.", "Give one of a target, into and in_place=True.")
         return await restore_folder(
             await self._unlocked(), os.fspath(key), target, options, progress=progress, on_wait=on_wait
         )
+
+    @may_be_incomplete
+    async def restore_as_tar(
+        self,
+        key: str | os.PathLike[str],
+        out: BinaryIO,
+        *,
+        progress: Progress = ignore_progress,
+        **options: Unpack[ArchiveArguments],
+    ) -> RestoreSummary:
+        """Write a folder or a file as it was to a buffered binary stream, as a tar archive."""
+        return await restore_as_tar(await self._unlocked(), os.fspath(key), out, options, progress=progress)
+
+    async def dismiss_restore(self, key: str | os.PathLike[str]) -> None:
+        """Give up an unfinished restore: from now on, backups take the files that are missing for deleted."""
+        await dismiss_restore(await self._unlocked(), os.fspath(key))
 
     async def stop_backup(self, folder: str | os.PathLike[str]) -> None:
         """Stop the schedule of a folder, given by its path or key."""

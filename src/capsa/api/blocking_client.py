@@ -122,6 +122,8 @@ class Client:
 
     backup = _waits_for(AsyncClient.backup)
     restore_folder = _waits_for(AsyncClient.restore_folder)
+    restore_as_tar = _waits_for(AsyncClient.restore_as_tar)
+    dismiss_restore = _waits_for(AsyncClient.dismiss_restore)
     stop_backup = _waits_for(AsyncClient.stop_backup)
     continue_backup = _waits_for(AsyncClient.continue_backup)
 

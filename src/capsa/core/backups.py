@@ -14,7 +14,7 @@ from msgspec import Meta
 from msgspec.structs import astuple, replace
 
 from capsa.core.catalog.entries import Count, Device
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import is_sound
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
@@ -24,6 +24,8 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 SETTLED_MAX: Final = 500
+_ADDED_TO_FOLDERS: Final = 4
+"""The last fields of a `FolderRecord`, which capsa 0.3.0 does not have."""
 _MARK_SIZE: Final = 8
 _FAILURE_LAG_S: Final = 3600
 _RUN_LAG_S: Final = 6 * 3600
@@ -61,6 +63,11 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     local_copy: Annotated[str, Meta(max_length=20)] = "yes"
     forget: Numbers | None = None
     commands: bool = False
+    exclude_file: tuple[str, ...] = ()
+    exclude_if_present: tuple[str, ...] = ()
+    exclude_larger_than: Count | None = None
+    is_output: bool = False
+    """Whether the output of a command is backed up."""
 
     @classmethod
     def of(cls, rule: FolderRule, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
@@ -83,6 +90,10 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
             rule.local_copy,
             astuple(rule.forget) if rule.forget else None,
             bool(rule.before or rule.after),
+            rule.exclude_file,
+            rule.exclude_if_present,
+            rule.exclude_larger_than,
+            bool(rule.stdin_from),
         )
 
     @property
@@ -115,7 +126,7 @@ class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
         return record
 
     def encode(self) -> bytes:
-        return encode(self)
+        return encode(replace(self, folders=[without_added(one, _ADDED_TO_FOLDERS) for one in self.folders]))
 
 
 def mark_of(device: bytes, key: str) -> bytes:
@@ -154,10 +165,13 @@ def describe_backup(folder: FolderRecord, computer: str, state: str, *, known: b
 
     Without a record, schedule and path are not `known`. `successor` names another computer that replaced that one.
     """
-    how = f"backed up {describe_schedule(folder)} from {folder.folder}" if known else "in snapshots made"
+    source = "the output of a command" if folder.is_output else folder.folder
+    how = f"backed up {describe_schedule(folder)} from {source}" if known else "in snapshots made"
     if state in ("here", "elsewhere"):
         return f"{folder.key} is {how} on {'this computer' if state == 'here' else computer}"
-    if state == "paused":
+    if state == "paused" and folder.is_output:
+        then = f"to go on: capsa backup --as {quote(folder.key)} --daily HH:MM --stdin-from COMMAND"
+    elif state == "paused":
         then = f"restore it, then resume: capsa resume {quote(folder.key)} --restore{'' if known else ' --folder PATH'}"
     else:
         then = f"it is paused on {successor}" if successor else f"to go on: capsa recover --replaces {quote(computer)}"

@@ -26,6 +26,16 @@ def encode(value: msgspec.Struct) -> bytes:
     return _encoder.encode(value)
 
 
+def without_added(value: msgspec.Struct, count: int) -> tuple[object, ...]:
+    """Return the fields to encode of a value, without the last `count` if these all have their defaults.
+
+    So a value that does not use them has the bytes of earlier versions. Decode it as `grown`.
+    """
+    fields = msgspec.structs.astuple(value)
+    defaults = tuple(field.default for field in msgspec.structs.fields(value)[-count:])
+    return fields[:-count] if fields[-count:] == defaults else fields
+
+
 def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, grown: bool = False) -> T:
     """Return the value that `data` encodes; `FormatError` if larger than `size_max`, malformed or not canonical.
 
@@ -42,17 +52,19 @@ def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, g
     known = _encoder.encode(value)
     if known == bytes(data):  # a memoryview would be compared item by item, fifty times as slowly
         return value
-    if not (grows and _extends(bytes(data), known)) and not (grown and _extends(known, bytes(data))):
+    if not (grows or grown) or not _agrees(bytes(data), known, longer=grows, shorter=grown):
         raise FormatError("A stored value is not in its canonical form.")
     return value
 
 
-def _extends(data: bytes, known: bytes) -> bool:
-    """Whether `data` is the one encoding of what `known` encodes, with further items behind."""
+def _agrees(data: bytes, known: bytes, *, longer: bool, shorter: bool) -> bool:
+    """Whether `data` is the one encoding of what `known` encodes, but for arrays that may be `longer` or `shorter`."""
     try:
         whole = msgspec.msgpack.decode(data)
         return (
-            _is_shallow(whole) and _encoder.encode(whole) == data and _begins_with(whole, msgspec.msgpack.decode(known))
+            _is_shallow(whole)
+            and _encoder.encode(whole) == data
+            and _begins_alike(whole, msgspec.msgpack.decode(known), longer, shorter)
         )
     except (ValueError, TypeError, OverflowError, RecursionError):  # msgspec's errors are `ValueError`s
         return False
@@ -73,10 +85,13 @@ def _is_shallow(whole: Any) -> bool:
     return False
 
 
-def _begins_with(whole: Any, known: Any) -> bool:
-    """Whether each array of `whole` begins with the items that `known` has in its place; all else is equal."""
+def _begins_alike(whole: Any, known: Any, longer: bool, shorter: bool) -> bool:
+    """Whether each array of `whole` begins like the one that `known` has in its place; all else is equal."""
     if type(whole) is not type(known):
         return False
     if isinstance(whole, list):
-        return len(whole) >= len(known) and all(map(_begins_with, whole, known))
+        fits = len(whole) == len(known) or (longer if len(whole) > len(known) else shorter)
+        return fits and all(
+            _begins_alike(one, other, longer, shorter) for one, other in zip(whole, known, strict=False)
+        )
     return bool(whole == known)

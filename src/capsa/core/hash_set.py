@@ -21,6 +21,9 @@ class HashSet:
         if mark not in (marks := self._buckets[bucket]):
             marks += mark
 
+    def __bool__(self) -> bool:
+        return bool(self._buckets)
+
     def __contains__(self, member: Hashable) -> bool:
         bucket, mark = _place(member)
         return mark in self._buckets.get(bucket, b"")

@@ -26,9 +26,9 @@ _CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])", re.ASCII)
 QUIET_S: Final = 5.0
 """How long nothing may have changed before a folder, or a file in it, is read: it may be half written."""
 _RESTLESS_S: Final = 600.0
-"""A folder that is never quiet is read after this time: all but the files that change just then."""
+"""A folder that is never quiet is read after this time."""
 BUSY_S: Final = 3600.0
-"""A file that never stops changing, such as a log, is read as it is after this time."""
+"""`put --watch` reads a file that never stops changing, such as a log, as it is after this time."""
 LOOK_THROUGH_S: Final = 2700.0
 """A watched folder is looked through this often, whatever its watcher says: no system reports every change. The rest of
 the hour is for waiting and storing."""
@@ -69,6 +69,18 @@ class FolderRule(Struct, frozen=True):
     forget: KeepRules | None = None
     stopped: bool = False
     movable: bool = False
+    exclude_file: tuple[str, ...] = ()
+    """The paths of restic's exclude files, which each run reads; `~` is the user's home directory."""
+    exclude_if_present: tuple[str, ...] = ()
+    exclude_larger_than: int | None = None
+    stdin_from: str = ""
+    """A command whose output is backed up as if it were the file `folder`. It runs in the folder above that."""
+
+
+def is_tag(text: str) -> bool:
+    """Whether a text can stand in `exclude_if_present`: the name of a file, maybe with a colon and its first bytes."""
+    name = text.partition(":")[0]
+    return name not in ("", ".", "..") and "/" not in name and "\0" not in text
 
 
 def parse_time_of_day(text: str) -> int:
@@ -181,14 +193,13 @@ def describe_failures(rule: FolderRule, history: FolderHistory) -> str:
 
 
 class Run(Struct, frozen=True):
-    """One look at a folder: as in `FolderHistory`; `busy` files were changing, and are left to the next run.
+    """One look at a folder: as in `FolderHistory`.
 
     `snapshot` is whether one was made; `changed` is what is so since.
     """
 
     files: int = 0
     failed: int = 0
-    busy: int = 0
     problem: str = ""
     locked: bool = False
     failure: str = ""
@@ -203,7 +214,7 @@ class Run(Struct, frozen=True):
         return FolderHistory(
             history.since,
             began,
-            self.files + self.busy,
+            self.files,
             self.failed,
             failure=self.failure,
             folder=history.folder,
@@ -214,7 +225,7 @@ class Run(Struct, frozen=True):
 
 
 class RunOrder(Struct, frozen=True):
-    """What a run is to do for a home: files that changed within the last `quiet_s` seconds are left out.
+    """What a run is to do for a home: it waits a little for `quiet_s` seconds without a change.
 
     It may make a `snapshot`, and have the current view follow the folder. Then those snapshots of the folder are
     forgotten that no rule in `forget` keeps.

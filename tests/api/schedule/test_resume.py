@@ -21,12 +21,14 @@ from capsa.api.runtime import SystemClock
 from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
+from capsa.api.snapshots.create import snapshot_service
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
+from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.node.blocks.fetcher import Fetcher
 
@@ -387,9 +389,13 @@ async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_wh
     async with laptop.client() as client:
         await client.write("documents/film", os.urandom(200_000), copies=0)
         await client.write("documents/note", b"Tuesday", copies=2)  # there is only one other computer
-        assert (await client.snapshot("documents")).lacking
+    async with laptop.connected() as connection, snapshot_service(connection) as service:
+        run = RunRecord(b"~/Documents", (await connection.contents()).lamport, owns=True)
+        assert (await service.make("documents", run=run)).record.lacking
     new = await house.next("new", "laptop")
     async with new.client() as client:
+        newest = await client.restore_folder("documents", new.user / "newest")
+        assert (newest.restored, newest.failed, newest.readable) == (2, 1, (await client.snapshots())[0])
         done = await client.restore_backup("documents")
     assert tree(new.documents) == monday
     assert not done.failed and "is used" in done.notes[0]

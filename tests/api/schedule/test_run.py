@@ -52,8 +52,6 @@ async def test_only_what_changed_becomes_a_version_and_what_is_removed_stays(
     order = order_for(home, photos)
     assert (await run_once(order)).locked
     monkeypatch.setenv("CAPSA_PASSPHRASE", "correct horse")
-    busy = await run_once(replace(order, quiet_s=3600.0))
-    assert (busy.busy, busy.files, busy.problem) == (2, 0, "")
     assert (await run_once(order)).files == 2
     (photos / "sea").write_text("higher sea")
     (photos / "hill").unlink()
@@ -77,8 +75,6 @@ async def test_a_run_ends_with_a_snapshot_if_anything_changed_and_the_view_follo
     order = replace(order, history=first.after(order.history, 1.0))
     assert await run_once(order) == Run(8)  # nothing to show
     (music / "1").rename(music / "one")
-    waiting = await run_once(replace(order, quiet_s=3600.0))  # what is renamed is not stored yet
-    assert (waiting.busy, waiting.snapshot) == (8, False)
     assert (await run_once(replace(order, snapshot=False))).changed
     moved = await run_once(replace(order, history=replace(order.history, changed=True)))
     assert (moved.snapshot, moved.changed) == (True, False)  # the last snapshot shows the new view
@@ -137,8 +133,7 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
     outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))
     assert json.decode(json.encode(await run_once(order)))["failure"] == "caf\\xe9 cannot be read"
     outcomes[1] = FailedFile("b", ChangedError("It changes."))
-    assert await run_once(replace(order, quiet_s=5.0)) == Run(files=1, busy=1, changed=True)
-    assert await run_once(order) == Run(files=1, failed=1, busy=1, failure="It changes", changed=True)
+    assert await run_once(order) == Run(files=1, failed=1, failure="It changes", changed=True)
     outcomes.append(FailedFile("c", NoSpaceError("The disk is full.")))
     assert (await run_once(order)).problem == "The disk is full"
 

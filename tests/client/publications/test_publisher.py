@@ -15,13 +15,12 @@ from capsa.client.publications.lookup import read_publications
 from capsa.client.publications.publisher import Publisher
 from capsa.client.publications.reader import OthersContents, PublishingMember, find_folder, path_of
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.lookup import LISTING
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.publications import Folder, Mark, Published, combine
-from capsa.core.snapshots.listing import ListingWriter, pages_of
+from capsa.core.snapshots.listing import LISTING, ListingWriter, pages_of
 from capsa.errors import FormatError, NotFoundError, UnreachableError, UsageError
 from tests.client.snapshots.test_maker import Notes
 from tests.node.network import Client, Network, job_of, live, noise, until, write

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import socket
@@ -18,6 +19,7 @@ from capsa.client.puts.mounts import Borders, made_up_devices
 from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.walk import Found, Skipped, folder_id, walk
 from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.long_keys import shorten
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED
@@ -76,11 +78,14 @@ def jobs(tree: Path, prefix: str = "t") -> dict[str, Job]:
 
 
 def too_long(tree: Path) -> str:
-    """A file whose key would be too long, and that key."""
-    folder = tree / os.fsdecode(b"\xff" * 254)
-    folder.mkdir()
-    (folder / "inside").touch()
-    return f"t/{254 * chr(0x10FEFF)}/inside"
+    """A file whose path is longer than the system takes, and its key."""
+    folder = tree
+    while len(bytes(folder)) < 3850:
+        folder /= "d" * 200
+    folder.mkdir(parents=True)
+    with contextlib.chdir(folder):
+        Path("f" * 255).touch()
+    return f"t/{folder.relative_to(tree)}/{'f' * 255}"
 
 
 def bytes_of(job: Job) -> bytes:
@@ -144,19 +149,19 @@ def test_names_that_are_no_text_are_spelled(tree: Path, name: bytes, key: str, i
     else:
         path.write_text("x")
     if is_folder and len(name) == 255:
-        assert found(tree) == {f"{key}/inside": "usage"}, "the key as a whole is too long"
+        assert found(tree) == {key: "folder", shorten(f"{key}/inside"): "file"}
     else:
         assert found(tree) == {f"{key}/inside" if is_folder else key: "file"}
 
 
-def test_keys_that_are_too_long_are_told_once_a_folder(tree: Path) -> None:
+def test_keys_that_are_too_long_are_shortened(tree: Path) -> None:
     deep = tree
     for _ in range(4):
         deep = deep / ("d" * 250)
     fill(deep, "short", "l" * 30, "e/f")
     (deep / ("g" * 30)).mkdir()
-    assert [said for key, said in found(tree).items() if len(key) > 1024] == ["usage", "usage"]
-    assert sorted(len(key) for key, said in found(tree).items() if said == "file") == [1009, 1011]
+    assert sorted(said for key, said in found(tree).items() if "/~long-path-" in key) == ["file", "folder"]
+    assert sorted(len(key) for key, said in found(tree).items() if said == "file") == [798, 1009, 1011]
 
 
 @pytest.fixture
@@ -179,10 +184,10 @@ def deep(tree: Path) -> Iterator[Path]:
 
 
 @pytest.mark.full
-def test_a_tree_of_a_thousand_levels_is_walked_as_far_as_keys_reach(deep: Path) -> None:
+def test_a_tree_of_a_thousand_levels_is_walked_to_its_end(deep: Path) -> None:
     said = found(deep)
-    assert [key for key, what in said.items() if what == "usage"] == [f"t/{'d/' * 511}d", f"t/{'d/' * 511}f"]
-    assert sum(what == "file" for what in said.values()) == 511
+    assert set(said.values()) == {"file", "folder"}
+    assert all(said[shorten(f"t/{'d/' * depth}f")] == "file" for depth in range(1000))
 
 
 # --- names that are one in normal form C
@@ -327,7 +332,8 @@ def test_a_folder_with_nothing_but_what_is_left_out_is_kept_as_an_empty_one(tree
 
 def test_a_folder_with_nothing_but_what_fails_is_not_taken_for_an_empty_one(tree: Path) -> None:
     key = too_long(tree)
-    assert found(tree) == {key: "usage"}
+    assert found(tree)[key] == "usage"
+    assert shorten(key.rpartition("/")[0]) not in found(tree)
 
 
 def test_an_empty_folder_has_the_mode_and_time_it_had(tree: Path) -> None:

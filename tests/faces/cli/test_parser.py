@@ -135,7 +135,7 @@ def test_help_for_an_action_leads_to_that_of_its_command() -> None:
     [
         (["restore", "latest", "--target", "out"], "-o DIR"),
         (["restore", "docs", "--outptu", "out"], "'--output'"),
-        (["backup", "docs", "--exclude-file", "list"], ".capsaignore"),
+        (["backup", "docs", "--stdin-from-command", "dump"], "--stdin-from"),
         (["dump", "here"], "'capsa get KEY -o -'"),
     ],
 )

@@ -1,64 +1,196 @@
-"""Choose the snapshot to restore: the newest that is complete, and whose files can be read."""
+"""Choose the backup to restore: the newest, also if it is partial. `restore`, `resume` and the mount all ask here."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from itertools import pairwise
+from shlex import quote
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_status
-from capsa.api.snapshots.listing import find_unreadable
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.snapshots.listing import Snapshot, find_unreadable
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
-from capsa.client.copies.verification import CopyVerifier
-from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_snapshot
+from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.gets.restore import selected
+from capsa.client.snapshots.listings import current_of
+from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_entries, open_remains, open_snapshot
 from capsa.client.snapshots.series import newest_first
+from capsa.client.snapshots.settings import read_settings_records
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.long_keys import is_deep
 from capsa.core.files.names import SEPARATOR
+from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Differences
+from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.record import SHARED
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 NAMED_MAX: Final = 10
 
 
-async def choose_snapshot(
-    connection: HomeConnection, key: str, showing: Sequence[StoredSnapshot]
-) -> tuple[StoredSnapshot | None, StoredSnapshot | None]:
-    """Return the best of some snapshots that has a key, and a newer one that it is not; None if none has the key.
+class ChosenBackup(Struct):
+    """The `contents` to restore. Without a `snapshot`, they are what is stored now, or what several snapshots show."""
 
-    Those of backups come first: of the computer that has the key, or of this one if it only put files there. A
-    computer that adopted the key displaces no complete backup by a partial one. A snapshot whose listing is lost is
-    passed over, and named as the newer one.
+    snapshot: StoredSnapshot | None
+    contents: Contents
+    others: Sequence[StoredSnapshot] = ()
+    """The other backups, the best first."""
+    newer: StoredSnapshot | None = None
+    """One that was passed over: it lacks the key, or is an `UnreadableSnapshot`."""
+    later: int = 0
+    """How many files a watched folder stored after the snapshot."""
+    is_truncated: bool = False
+    """Whether a part of the snapshot's list of files is lost."""
+
+    @property
+    def damage(self) -> str:
+        """Say why these may not be all files of the newest backup; nothing if they are."""
+        if self.is_truncated:
+            return "A part of the list of files of this backup is lost, so files are missing."
+        if isinstance(self.newer, UnreadableSnapshot):
+            return f"The newer snapshot {self.newer.id[:ID_SHOWN]} cannot be read, so these files may be out of date."
+        return ""
+
+
+async def rank_backups(connection: HomeConnection, showing: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
+    """Sort the snapshots of one folder so that the newest backup comes first, whatever the clocks did.
+
+    Those of the computer that has the key come first, or of this one if it only put files there.
     """
     roster, last = await connection.roster(), last_backup(showing)
     computer = roster.successor_of(last.maker if last and last.run and last.run.owns else connection.home.node)
 
-    def rank(one: StoredSnapshot) -> tuple[bool, bool]:
-        return one.run is None, roster.successor_of(one.maker) != computer
+    def rank(one: StoredSnapshot) -> tuple[bool, ...]:
+        return one.imported, one.run is None, roster.successor_of(one.maker) != computer
 
-    ordered = sorted(newest_first(one for one in showing if one.name != SHARED), key=rank)
-    ranked = sorted(ordered, key=lambda one: ((False, False) if one.run and one.run.owns else rank(one), one.partial))
-    unreadable = await find_unreadable(connection)
+    return sorted(newest_first(one for one in showing if one.name != SHARED), key=rank)
+
+
+async def choose_backup(
+    connection: HomeConnection, key: str, showing: Sequence[StoredSnapshot], *, wait: bool = False
+) -> ChosenBackup:
+    """Return the newest of some backups that has a key; what is stored now if none has it.
+
+    A snapshot whose listing is lost is passed over. So is one whose listing is out of reach and may never have been
+    copied, unless the caller will `wait`.
+    """
+    ranked, unreadable = await rank_backups(connection, showing), await find_unreadable(connection)
+    passed: list[StoredSnapshot] = []
     for place, snapshot in enumerate(ranked):
-        series = [one for one in ranked[place:] if (one.prefix, one.partial) == (snapshot.prefix, snapshot.partial)]
-        chosen = await last_whole(connection, series) or snapshot
-        contents = open_snapshot(connection.link, chosen)
+        chosen = ChosenBackup(snapshot, open_snapshot(connection.link, snapshot), ranked[place + 1 :])
         try:
-            if not ((await contents.look_up(key)).current or await contents.is_folder(key)):
+            if not place:
+                chosen.contents, chosen.later = await add_later_files(connection, chosen.contents, [snapshot], key)
+            if not await _has(chosen.contents, key):
                 continue
-        except NotFoundError:
-            unreadable.append(UnreadableSnapshot(chosen.entry, chosen.record, lost=True))
+        except UnreachableError as error:
+            if wait or isinstance(error, LostConnectionError) or not (snapshot.record.lacking and chosen.others):
+                raise
+            passed.append(UnreadableSnapshot(snapshot.entry, snapshot.record))
             continue
-        later = [one for one in unreadable if one.created >= chosen.created]
-        return chosen, later[-1] if later else None if chosen is ordered[0] else ordered[0]
-    return None, unreadable[-1] if unreadable else None
+        except NotFoundError:
+            chosen = ChosenBackup(
+                snapshot, await open_remains(connection.link, snapshot), chosen.others, is_truncated=True
+            )
+            if not await _has(chosen.contents, key):
+                passed.append(UnreadableSnapshot(snapshot.entry, snapshot.record, lost=True))
+                continue
+        passed += [one for one in reversed(unreadable) if _is_after(one, snapshot)]
+        chosen.newer = next(iter(passed or ranked[:place]), None)
+        return chosen
+    return ChosenBackup(None, await connection.contents(), newer=next(iter(passed or unreadable[-1:]), None))
+
+
+async def _has(contents: Contents, key: str) -> bool:
+    return await anext(selected(contents, Selection(key)), None) is not None
+
+
+def _is_after(unreadable: StoredSnapshot, other: StoredSnapshot) -> bool:
+    return (unreadable.created, unreadable.entry.lamport) > (other.created, other.run.lamport if other.run else 0)
+
+
+async def add_later_files(
+    connection: HomeConnection, contents: Contents, snapshots: Sequence[StoredSnapshot], key: str = ""
+) -> tuple[Contents, int]:
+    """Return the contents of snapshots with the files under a key that watched folders stored since, and their number.
+
+    Most runs of such a folder make no snapshot. The files that were deleted since are still shown.
+    """
+    later: list[VersionEntry] = []
+    for snapshot in snapshots:
+        if not (run := snapshot.run) or not run.owns or not await _is_watched(connection, snapshot):
+            continue
+        views = (await connection.contents()).scan_folder(key if key and not is_deep(key) else snapshot.prefix)
+        changed = {view.key: view async for view in views if view.lamport > run.lamport}
+        for name, before in (await contents.look_up_all(changed)).items():
+            shown = {one.dot: attributes_of(one) for one in current_of(before)}
+            for entry in current_of(changed[name]):
+                is_new = entry.dot.device == snapshot.maker and entry.lamport > run.lamport
+                if shown[entry.dot] != attributes_of(entry) if entry.dot in shown else is_new:
+                    later.append(replace(entry, lamport=changed[name].lamport))
+    count = sum(not one.is_folder_metadata for one in later)
+    return open_entries(connection.link, later, contents) if later else contents, count
+
+
+async def _is_watched(connection: HomeConnection, snapshot: StoredSnapshot) -> bool:
+    if snapshot.maker == connection.home.node:
+        rules = settings_or_defaults(connection.home.root).keep or ()
+        return any(rule.watch and rule.key == snapshot.prefix for rule in rules)
+    records = await read_settings_records(connection.link, await connection.contents(), frozenset({snapshot.maker}))
+    return any(one.watch and one.key == snapshot.prefix for record in records.values() for one in record.folders)
+
+
+async def find_readable(
+    connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot], suspects: Collection[str]
+) -> StoredSnapshot | None:
+    """Return the first snapshot in which all under a key can be read now. The keys of `suspects` are tried first."""
+
+    async def can_read(contents: Contents, key: str) -> bool:
+        results = CopyVerifier(connection.link).verify(selected(contents, Selection(key)))
+        return await anext((one async for one in results if not _is_readable(one)), None) is None
+
+    for snapshot in (one for one in snapshots if one.name != SHARED):
+        contents = open_snapshot(connection.link, snapshot)
+        with unless_unreadable():
+            for some in (*sorted(suspects)[:NAMED_MAX], key):
+                if not await can_read(contents, some):
+                    break
+            else:
+                if await _has(contents, key):
+                    return snapshot
+    return None
+
+
+def _is_readable(verified: VerifiedVersion) -> bool:
+    return not verified.lost and verified.copies.durable > verified.copies.offline
+
+
+def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
+    """Name each file or folder that a backup does not have as it was at its time."""
+    return [
+        *(f"{key} was not read for this backup, so it is older or missing." for key in unread),
+        *(f"{key} changed while this backup read it, so it may be inconsistent." for key in changing),
+    ]
+
+
+def describe_readable(key: str, snapshot: Snapshot) -> str:
+    """Say what the result of `find_readable` means."""
+    return (
+        f"The newest backup that can be read in full is that of {show_moment(snapshot.created.timestamp())}: "
+        f"capsa restore {quote(key)} --at {snapshot.id[:ID_SHOWN]} -o DIR"
+    )
 
 
 async def find_unasked(connection: HomeConnection, snapshot: StoredSnapshot) -> tuple[str, ...]:
@@ -117,7 +249,7 @@ async def find_later(connection: HomeConnection, key: str, before: Contents | No
                 yield found.after
 
     async for verified in verifier.verify(versions()):
-        if not verified.lost and verified.copies.durable > verified.copies.offline:
+        if _is_readable(verified):
             if verified.key not in folders:
                 later.readable += 1
                 later.first = [*later.first, verified.key][:NAMED_MAX]

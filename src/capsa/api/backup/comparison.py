@@ -5,31 +5,36 @@ from __future__ import annotations
 import io
 import os
 import stat
-from collections.abc import Sequence
+import unicodedata
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from blake3 import blake3
+from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.files.sources import is_folder, make_sources
+from capsa.api.backup.restore_plan import RestorePlan
+from capsa.api.files.sources import make_sources
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
-from capsa.client.gets.restore import Order, selected
+from capsa.client.files.disk_paths import part_of, status_of
+from capsa.client.gets.restore import hard_link_identity
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
-from capsa.client.puts.jobs import Job
-from capsa.client.puts.mounts import Mounts
-from capsa.client.puts.sources import LinkSource
-from capsa.client.puts.walk import walk
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.puts.jobs import Job, Stored
+from capsa.client.puts.mounts import CACHE_TAG, Mounts
+from capsa.client.puts.walk import Skipped, walk
+from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.files.filenames import plain
+from capsa.core.files.filenames import plain, spell_target
+from capsa.core.files.long_keys import is_shortened, shorten
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import RestorePath
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError
 from capsa.runtime import Lane
@@ -37,130 +42,226 @@ from capsa.runtime import Lane
 _TOGETHER: Final = 256
 
 
-class DiskComparison:
-    """What a restore would do to the disk; `run` finds out, and writes nothing."""
+class _Found(Struct, frozen=True):
+    """What is in the place of a version: its `status`, if anything is there, and how it compares."""
 
-    def __init__(
-        self, connection: HomeConnection, contents: Contents, order: Order, snapshot: StoredSnapshot | None
-    ) -> None:
-        """Compare what an order selects of the `contents`, which may be those of one `snapshot`."""
+    look: Look | CapsaError
+    status: os.stat_result | None = None
+
+
+class DiskComparison:
+    """What a restore would do to the disk; `run` finds out, and notes it in the plan's summary."""
+
+    def __init__(self, connection: HomeConnection, plan: RestorePlan) -> None:
+        snapshot = plan.backup.snapshot
         self._connection = connection
-        self._contents = contents
-        self._order = order
-        self._tree = TargetTree(order.target)
+        self._plan = plan
+        self._contents = plan.backup.contents
+        self._order = plan.order
+        self._tree = TargetTree(self._order.target)
         self._run = snapshot.run if snapshot else None
-        self._top = snapshot.prefix if snapshot else order.selection.key
+        self._top = snapshot.prefix if snapshot else plan.summary.key
+        self._flaws = {*plan.summary.unread, *plan.summary.changing}
         self._wanted = HashSet()
-        """All keys that are restored, each with whether it is a folder."""
+        """All paths that are restored, each with whether it is a folder."""
         self._rules: dict[str, Rules | None] = {}
-        self.files = self.size = self.same = 0
+        self._linked: dict[tuple[int, int], object] = {}
+        """By the inode of each unchanged file that has several names, the stored file that it is."""
+        self._hidden: list[str] = []
+        """The keys of the files whose folders cannot be looked into."""
+        self.same = HashSet()
+        """The keys of the files that were compared, and have the stored content."""
+        self.missing = HashSet()
         self.different: dict[str, Path] = {}
-        """The files and links that are there with other content, by their keys."""
+        """The files and links that are there with other content, or cannot be read, by their keys."""
+        self.obstacles = set[str]()
+        """Those of them that must be removed first: they are of another type, or hard links of another file."""
+        self.doubtful = set[str]()
+        """Those of them whose stored version was carried over from an earlier backup, or changed while it was read."""
         self.extra: list[Job] = []
         """What is there and is not restored, folders too; but nothing that the backup left out."""
+        self.unlisted: dict[str, CapsaError] = {}
+        """What could not be searched for extra files."""
+        self.read_only: list[str] = []
+        """The paths of the restored folders that their owner cannot write to."""
 
-    async def run(self) -> None:
-        """Read all files that may be the same, and list the folder."""
-        workers, key = self._connection.workers, self._order.selection.key
-        folder = self._order.target / self._order.name
-        is_there = await workers.run(Lane.SEAL, os.path.lexists, folder)
+    @property
+    def is_hindered(self) -> bool:
+        """Whether a folder could not be looked into."""
+        return bool(self._hidden or self.unlisted)
+
+    def is_restored_folder(self, path: str) -> bool:
+        return (path, True) in self._wanted
+
+    async def run(self, on_enter: Callable[[str], None] = lambda path: None) -> None:
+        """List the folder, and read all files that may be the same. `on_enter` is as for `walk`."""
+        workers, done, path = self._connection.workers, self._plan.summary, self._plan.path
+        done.files = done.size = done.unchanged = 0
+        status = await workers.run(Lane.SEAL, lambda: status_of(path, follow=False))
+        async for version in self._order.versions(self._contents):
+            done.files, done.size = done.files + (not version.is_folder_metadata), done.size + version.size
+            if status is None:
+                self.missing.add(version.key)
+            else:
+                self._note_wanted(version)
+        if status is None:
+            return
+        if stat.S_ISDIR(status.st_mode) and self.is_restored_folder(str(path)):
+            await self._find_extra(str(path), done.key, on_enter)
         with closing(self._tree):
-            async for some in abatched(selected(self._contents, self._order.selection), _TOGETHER):
-                self._count(some)
-                for version, found in await workers.run(Lane.SEAL, self._look_all, some) if is_there else ():
+            files = (one async for one in self._order.versions(self._contents) if not one.is_folder_metadata)
+            async for some in abatched(files, _TOGETHER):
+                for version, found in zip(some, await workers.run(Lane.SEAL, self._look_all, some), strict=True):
                     await self._note(version, found)
-        if is_folder(str(folder)) and not folder.is_symlink() and (key, True) in self._wanted:
-            await self._find_extra(str(folder), key)
+        done.different = (*self.different, *self._hidden)
+        done.extra = tuple(job.path for job in self.extra if not job.folder_metadata)
 
-    def _count(self, versions: Sequence[VersionEntry]) -> None:
+    def _note_wanted(self, version: VersionEntry) -> None:
+        with suppress(CapsaError):  # the restore reports a name that it cannot write
+            path = str(self._tree.path_of(self._order.place(version)))
+            self._wanted.add((path, version.kind is Kind.FOLDER))
+            while (path := path.rpartition(os.sep)[0]) and not self.is_restored_folder(path):
+                self._wanted.add((path, True))
+
+    # --- files that are restored
+
+    def _look_all(self, versions: Sequence[VersionEntry]) -> list[_Found]:
+        found = []
         for version in versions:
-            self.files, self.size = self.files + (not version.is_folder_metadata), self.size + version.size
-            self._wanted.add((version.key, version.kind is Kind.FOLDER))
-        parents = {version.key.rpartition(SEPARATOR)[0] for version in versions}
-        for key in {key for parent in parents for key in (parent, *folders_of(parent))}:
-            self._wanted.add((key, True))
-
-    def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[VersionEntry, Look]]:
-        looks = []
-        for version in (one for one in versions if not one.is_folder_metadata):
             try:
-                looks.append((version, self._look(version)))
-            except CapsaError:  # the restore reports it, unless what is in the way is deleted
-                continue
-        return looks
+                status = self._tree.find(place := self._order.place(version))
+                found.append(_Found(self._look(version, place, status) if status else Existence.NOTHING, status))
+            except CapsaError as error:
+                found.append(_Found(error))
+        return found
 
-    def _look(self, version: VersionEntry) -> Look:
-        place = self._order.place(version.key)
-        found = self._tree.find(place)
-        if found is None or stat.S_ISDIR(found.st_mode) or version.kind is Kind.FOLDER:
-            is_same = found is not None and stat.S_ISDIR(found.st_mode) and version.kind is Kind.FOLDER
-            return Existence.SAME if is_same else Existence.NOTHING
-        if stat.S_ISLNK(found.st_mode):
-            digest = LinkSource(self._tree.path_of(place)).digest_without_content()
-            return Existence.SAME if (version.kind, version.digest) == (Kind.LINK, digest) else Existence.OTHER
-        if not stat.S_ISREG(found.st_mode):
-            return Existence.NOTHING if version.size else Existence.SAME
-        if version.kind is Kind.LINK or (not version.size and (one := read_attributes(version)) and one.special):
-            return Existence.OTHER
+    def _look(self, version: VersionEntry, place: RestorePath, status: os.stat_result) -> Look:
+        is_alike = _type_of(version) == (stat.S_IFMT(status.st_mode), status.st_rdev)
+        if stat.S_ISDIR(status.st_mode) or version.kind is Kind.FOLDER:  # else what is there counts as extra
+            return Existence.SAME if is_alike else Existence.NOTHING
         try:
-            return look(self._tree, place, version, overwrite=True)
-        except CapsaError:  # it cannot be read
-            return Existence.OTHER
+            if is_alike and stat.S_ISREG(status.st_mode):
+                return look(self._tree, place, version, overwrite=True)
+            if is_alike and stat.S_ISLNK(status.st_mode):
+                target = os.readlink(os.fsencode(place.name), dir_fd=self._tree.open(place.folders))
+                is_alike = blake3(spell_target(target).encode()).digest() == version.digest
+        except (CapsaError, OSError):  # what cannot be read counts as different
+            is_alike = False
+        return Existence.SAME if is_alike else Existence.OTHER
 
-    async def _note(self, version: VersionEntry, found: Look) -> None:
-        existence = None if isinstance(found, ExistingFile) else found
-        if isinstance(found, ExistingFile):
-            with closing(found), suppress(CapsaError):
+    async def _note(self, version: VersionEntry, found: _Found) -> None:
+        key, status = version.key, found.status
+        if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
+            self._hidden.append(key)
+        if status is None or found.look is Existence.NOTHING:
+            self.missing.add(key)
+            return
+        existence: Existence | None = found.look if isinstance(found.look, Existence) else None
+        if isinstance(found.look, ExistingFile):
+            with closing(found.look), suppress(CapsaError):
                 while existence is None:
-                    existence = await self._connection.workers.run(Lane.SEAL, found.compare)
-        self.same += existence is Existence.SAME
-        if existence in (Existence.OTHER, None):
-            self.different[version.key] = self._tree.path_of(self._order.place(version.key))
+                    existence = await self._connection.workers.run(Lane.SEAL, found.look.compare)
+        if existence is Existence.SAME and not self._is_linked_wrongly(version, status):
+            self.same.add(key)
+            self._plan.summary.unchanged += 1
+            return
+        self.different[key] = self._tree.path_of(self._order.place(version))
+        is_link_for_link = stat.S_ISLNK(status.st_mode) and version.kind is Kind.LINK
+        if existence is Existence.SAME or not (stat.S_ISREG(status.st_mode) or is_link_for_link):
+            self.obstacles.add(key)
+        if is_within(version, self._flaws):
+            self.doubtful.add(key)
 
-    async def _find_extra(self, folder: str, key: str) -> None:
-        borders = make_sources([folder], key, homes=[self._connection.home.root]).borders
-        mounted = {f"{key}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
-        run = self._run
-        spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
-        found = walk(folder, key, borders=replace(borders, caches=False, specials=True))
-        while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _TOGETHER))):
-            for job in some:
-                if not isinstance(job, Job) or self._is_wanted(job):
-                    continue
-                if spared.isdisjoint((job.key, *folders_of(job.key))) and not await self._was_excluded(job):
-                    self.extra.append(job)
-
-    def _is_wanted(self, job: Job) -> bool:
-        """Whether something is restored under this very name: on Linux, another normal form is another name."""
-        if (job.key, job.is_folder) not in self._wanted:
+    def _is_linked_wrongly(self, version: VersionEntry, status: os.stat_result) -> bool:
+        if status.st_nlink < 2 or version.kind is Kind.FOLDER:
             return False
-        if job.path.isascii():
-            return True
-        with suppress(OSError, CapsaError):
-            return os.path.samestat(os.lstat(job.path), self._tree.path_of(self._order.place(job.key)).lstat())
-        return False
+        file = hard_link_identity(version) or version.key
+        return self._linked.setdefault((status.st_dev, status.st_ino), file) != file
 
-    async def _was_excluded(self, job: Job) -> bool:
-        """Whether the rules of the backup would have left out something, as they were then."""
-        rules = await self._rules_in(job.key.rpartition(SEPARATOR)[0])
-        return rules is None or rules.exclude(
-            plain(job.key[len(self._top) + bool(self._top) :]), is_folder=job.is_folder
+    # --- extra files
+
+    async def _find_extra(self, folder: str, key: str, on_enter: Callable[[str], None]) -> None:
+        run, filters = self._run, self._run.filters if self._run else None
+        borders = replace(
+            make_sources([folder], key, homes=[self._connection.home.root]).borders,
+            specials=True,
+            tags=(CACHE_TAG, *map(os.fsdecode, filters.tags if filters else ())),
+            size_max=filters.size_max if filters else None,
+        )
+        mounted = {f"{key}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
+        spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
+        found = walk(folder, key, borders=borders, on_enter=on_enter)
+        while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _TOGETHER))):
+            for one in some:
+                if isinstance(one, Skipped):
+                    spared.add(one.key)
+                elif isinstance(one, Stored):
+                    if one.error and not await self._is_left_out(one.key, spared, is_folder=True):
+                        self.unlisted[one.key] = one.error
+                elif self._is_wanted(one):
+                    if one.is_folder and one.fingerprint and not one.fingerprint.mode & stat.S_IWUSR:
+                        self.read_only.append(one.path)
+                elif not await self._is_left_out(self._full_key(one), spared, is_folder=one.is_folder):
+                    self.extra.append(one)
+
+    def _full_key(self, job: Job) -> str:
+        if not is_shortened(job.key):
+            return job.key
+        return SEPARATOR.join(
+            (self._plan.summary.key, *map(part_of, Path(job.path).relative_to(self._plan.path).parts))
         )
 
-    async def _rules_in(self, folder: str) -> Rules | None:
-        """Return the rules that held in a folder; None if it was excluded itself."""
-        if folder not in self._rules:
-            within = plain(folder[len(self._top) + bool(self._top) :])
-            rules: Rules | None
-            if folder == self._top:
-                rules = Rules.of([*map(os.fsdecode, self._run.exclude)]) if self._run else NO_RULES
-            elif (rules := await self._rules_in(folder.rpartition(SEPARATOR)[0])) is not None:
-                rules = None if rules.exclude(within, is_folder=True) else rules
-            key = f"{folder}{SEPARATOR}{IGNORE_FILE}" if folder else IGNORE_FILE
-            file = (await self._contents.look_up(key)).current
-            if rules is not None and file and file.kind is Kind.FILE and file.size <= IGNORE_SIZE_MAX:
-                reader, content = self._connection.reader(listed=True), io.BytesIO()
-                await reader.read(await reader.open(file.cap), content)
-                rules = rules.within(within, content.getvalue(), key)
-            self._rules[folder] = rules
-        return self._rules[folder]
+    def _is_wanted(self, job: Job) -> bool:
+        """Whether something is restored under this name. Only some file systems take all normal forms for one name."""
+        if (job.path, job.is_folder) in self._wanted:
+            return True
+        for other in {unicodedata.normalize("NFC", job.path), unicodedata.normalize("NFD", job.path)}:
+            with suppress(OSError):
+                if (other, job.is_folder) in self._wanted and os.path.samestat(
+                    os.lstat(job.path), own := os.lstat(other)
+                ):
+                    return job.is_folder or own.st_nlink == 1
+        return False
+
+    async def _is_left_out(self, key: str, spared: set[str], *, is_folder: bool) -> bool:
+        """Whether the restore's patterns leave something out, or the backup's rules would have, as they were then."""
+        if not (
+            spared.isdisjoint((key, shorten(key), *folders_of(key)))
+            and self._plan.filter.admits(key, is_folder=is_folder)
+        ):
+            return True
+        rules: Rules | None = NO_RULES
+        for folder in (one for one in ("", *folders_of(key)) if len(one) >= len(self._top)):
+            if folder not in self._rules:
+                self._rules[folder] = rules and await self._rules_in(folder, rules)
+            rules = self._rules[folder]
+        return rules is None or rules.exclude(self._within(key), is_folder=is_folder)
+
+    async def _rules_in(self, folder: str, rules: Rules) -> Rules | None:
+        """Return the rules that held in a folder, given those of the one above; None if it was excluded itself."""
+        within, run = self._within(folder), self._run
+        if folder == self._top and run:
+            rules = Rules.of([*map(os.fsdecode, run.exclude)])
+            if run.filters:
+                rules = rules.with_listed([*map(os.fsdecode, run.filters.listed)], os.fsdecode(run.filters.top))
+        elif rules.exclude(within, is_folder=True):
+            return None
+        key = f"{folder}{SEPARATOR}{IGNORE_FILE}" if folder else IGNORE_FILE
+        file = (await self._contents.look_up(shorten(key))).current
+        if file and file.kind is Kind.FILE and file.size <= IGNORE_SIZE_MAX:
+            reader, content = self._connection.reader(listed=True), io.BytesIO()
+            await reader.read(await reader.open(file.cap), content)
+            return rules.within(within, content.getvalue(), key)
+        return rules
+
+    def _within(self, key: str) -> str:
+        return plain(key[len(self._top) + bool(self._top) :])
+
+
+def _type_of(version: VersionEntry) -> tuple[int, int]:
+    """Return the type bits and the device number that a version has on the disk."""
+    if version.kind is not Kind.FILE:
+        return stat.S_IFDIR if version.kind is Kind.FOLDER else stat.S_IFLNK, 0
+    if not version.size and (stored := read_attributes(version)) and stored.special:
+        return stat.S_IFMT(stored.mode), os.makedev(*stored.extras.device or (0, 0))
+    return stat.S_IFREG, 0

@@ -1,16 +1,19 @@
-"""The owner's commands that run before and after a backup."""
+"""The owner's commands that run before and after a backup, or whose output is backed up."""
 
 from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from pathlib import Path
 from subprocess import DEVNULL
 from typing import Final
 
 from capsa.api.keystore.unlock import VARIABLE
-from capsa.errors import CapsaError, from_os_error
+from capsa.api.pipes import CommandOutput
+from capsa.errors import CapsaError, NotFoundError, from_os_error
 
 _STDERR: Final = 2
 _LOOK_S: Final = 60.0
@@ -24,9 +27,9 @@ async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: C
     """
     if not command:
         return
-    environment = {key: value for key, value in os.environ.items() if key != VARIABLE} | dict(facts)
     try:
-        process = await asyncio.create_subprocess_shell(command, stdin=DEVNULL, stdout=_STDERR, env=environment)
+        words, environment = _in_shell(command), _environment() | dict(facts)
+        process = await asyncio.create_subprocess_exec(*words, stdin=DEVNULL, stdout=_STDERR, env=environment)
     except OSError as error:
         raise from_os_error(error, f"The command of --{name} cannot be started") from None
     waited = 0.0
@@ -42,4 +45,26 @@ async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: C
                 process.terminate()
     if code := process.returncode:
         how = f"ended with exit code {code}" if code > 0 else f"was ended by signal {-code}"
-        raise CapsaError(f"The command of --{name} {how}.", "Run it by itself to see why.")
+        hint = "Run it by itself to see why." + " Every command of a pipeline must succeed." * ("|" in command)
+        raise CapsaError(f"The command of --{name} {how}.", hint)
+
+
+def open_output(command: str, folder: Path, *, may_be_empty: bool) -> CommandOutput:
+    """Start a command in a folder as `run_hook` does, to read what it prints."""
+    if not folder.is_dir():
+        raise NotFoundError(f"The command of --stdin-from runs in {folder}, which is gone.", "Schedule it again.")
+    name = "The command of --stdin-from"
+    return CommandOutput(
+        _in_shell(command), name, may_be_empty=may_be_empty, stdin=DEVNULL, cwd=folder, env=_environment()
+    )
+
+
+def _in_shell(command: str) -> list[str]:
+    """Return the words that run a command so that a pipeline fails if any part does. Debian 12's sh cannot do that."""
+    if "|" not in command.replace("||", ""):
+        return ["/bin/sh", "-c", command]
+    return [shutil.which("bash") or "/bin/sh", "-o", "pipefail", "-c", command]
+
+
+def _environment() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name != VARIABLE}

@@ -8,13 +8,12 @@ from pathlib import Path
 from shlex import quote
 from typing import Final
 
-from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, find_place, local, without_links
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.files.disk_paths import name_of, part_of
+from capsa.client.files.disk_paths import name_of, part_of, status_of
 from capsa.client.puts.walk import shown
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import newest_first
@@ -29,14 +28,15 @@ _SAMPLE: Final = 100
 
 def last_backup(snapshots: Iterable[StoredSnapshot]) -> StoredSnapshot | None:
     """Return the snapshot whose folder has the key now, whatever the clocks say: that of a backup, else of a put."""
-    runs = newest_first(one for one in snapshots if one.run)
+    runs = newest_first(one for one in snapshots if one.run and not one.imported)
     return next((one for one in runs if one.run and one.run.owns), next(iter(runs), None))
 
 
 async def find_clash(connection: HomeConnection, folder: str, key: str) -> RefusedError | None:
     """Return the refusal if a key has the files of another folder; None if it is new, or this folder's.
 
-    A folder that was moved, or restored to a successor, is recognised by the names in it.
+    A folder that was moved, or restored to a successor, is recognised by the names in it. The output of a command has
+    an empty `folder`.
     """
     roster, here, path = await connection.roster(), connection.home.node, absolute(folder)
     own = roster.predecessors(here) | {here}
@@ -46,11 +46,11 @@ async def find_clash(connection: HomeConnection, folder: str, key: str) -> Refus
         other, before = None if last.maker in own else last.maker, local(last.run.folder)
         if other is None and without_links(before) == without_links(path):
             return None
-        may_have_moved = other is None and (last.maker != here or not is_folder(str(before)))
+        may_have_moved = other is None and (last.maker != here or not status_of(before))
         with unless_unreadable():
             if may_have_moved and _resembles(path, key, await _sample(open_snapshot(connection.link, last), key)):
                 return None
-        what = f"the backup of {shown(str(before))}" if other is None else "a backup"
+        what = f"the backup of {shown(str(before))}" if other is None and last.run.folder else "a backup"
     else:
         sample, what = await _sample(await connection.contents(), key), "a folder with other files"
         other = next((one.dot.device for one in sample if one.dot.device not in own), None)

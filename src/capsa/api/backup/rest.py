@@ -42,6 +42,8 @@ class Rest:
     @classmethod
     async def look(cls, connection: HomeConnection, rule: FolderRule, sources: PutSources) -> Self | None:
         """Read the statuses of all that a run would find; None if some cannot be read."""
+        if rule.stdin_from or sources.unfinished:
+            return None
         began, rules = connection.clock.now(), sources.exclusions.of(rule.folder)
         borders = sources.borders_of(Path(rule.folder))
         tree = await connection.workers.run(Lane.SEAL, read_tree_status, rule.folder, rule.key, rules, borders)

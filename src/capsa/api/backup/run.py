@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook
 from capsa.api.backup.rest import Rest
-from capsa.api.backup.settled import SettledSources, check_folder
+from capsa.api.backup.sources import sources_of, with_unfinished_restores
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.copies.reconciliation import reconcile_if_due, release_claims, renew_claims
@@ -26,12 +26,13 @@ from capsa.api.files.after_put import Before, CopiesPendingError, Mirror, find_w
 from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.files.run_snapshot import RunSnapshot
-from capsa.api.files.sources import make_sources
+from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.places import note_place
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile
+from capsa.api.snapshots.changing_files import note_changing
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
@@ -53,12 +54,14 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.errors import CapsaError, ChangedError, NoSpaceError, NotFoundError
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
 _COPIES_S: Final = 120.0
 """How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
 _WAITING_SHARE: Final = 10
 """At most one part in so many of the time between two runs is spent on that."""
+_QUIET_WAITS_MAX: Final = 3
+"""How often a run waits for its folder to be quiet, before it reads the folder as it is."""
 _DAMAGED: Final = "The snapshot is damaged: no computer has a part of it. Back up again, then run 'capsa verify'."
 
 
@@ -67,7 +70,7 @@ class BackupSummary(Struct):
 
     `new`, `changed` and `gone` count files since the snapshot before. Of its `files`, `stored` ones got a version; so
     many bytes were `sent`, and so many `remote` bytes are on other computers alone. `failed` files could not be stored,
-    the first by this `failure`; `busy` ones were being written. `copies` are those of the worst file, on this computer
+    the first by this `failure`; `busy` ones were `changing`. `copies` are those of the worst file, on this computer
     and some `holders`. Disks in the folder that are `away` keep their files. The snapshot before may be `pinned`, and
     older ones `forgotten`. `left_undone` says why deleted files stay in the view, or what else failed at the end.
     """
@@ -101,6 +104,12 @@ class BackupSummary(Struct):
     """Whether the run repaired earlier snapshots, or renewed claims."""
     late: Snapshot | None = None
     """A backup by the computer that this one replaces, which is later than the one that was restored."""
+    changing: tuple[str, ...] = ()
+    """The files that changed while they were read. They are stored as they were read, which may be inconsistent."""
+    warnings: tuple[str, ...] = ()
+    """What else the owner may not expect: a failed `after`, patterns that cannot match, an unfinished restore."""
+    changes: dict[str, str] = {}
+    """With `verbose`: by key, whether a file is `new`, `changed` or `gone`."""
 
     @property
     def exit_code(self) -> int:
@@ -112,8 +121,8 @@ class BackupSummary(Struct):
 class BackupOrder(Struct, frozen=True):
     """How a folder is backed up this time.
 
-    A run `by_hand` waits for its copies, and always makes a snapshot. Others leave out files that changed within the
-    last `quiet_s` seconds, and make one only if they `may_snapshot` and something differs. What is `meant` is neither
+    A run `by_hand` waits for its copies, and always makes a snapshot. Others first wait a little for `quiet_s`
+    seconds without a change, and make one only if they `may_snapshot` and something differs. What is `meant` is neither
     refused nor pins a snapshot. An unattended run refuses an empty folder that `had` files, also without a snapshot.
     `report` is called for each file, `begin` with the key of each that is read, and `on_wait` as by `run_hook`.
     """
@@ -129,6 +138,8 @@ class BackupOrder(Struct, frozen=True):
     progress: Progress = ignore_progress
     begin: Callable[[str], None] = lambda key: None
     on_wait: Callable[[float], None] = lambda seconds: None
+    reread: bool = False
+    verbose: bool = False
 
 
 async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
@@ -138,16 +149,20 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
     """
     rule = order.rule
     if order.dry_run:
-        return await _Run(connection, order).run()
+        return await _run(connection, order)
     async with snapshots_turn(connection.home.root, lock_of(rule.key)):
         before, after = (rule.before, rule.after) if order.may_snapshot else ("", "")
         facts, done = (
             {"CAPSA_FOLDER": rule.folder, "CAPSA_KEY": rule.key},
             BackupSummary(rule.key, rule.folder, failed=1),
         )
+        failure: CapsaError | None = None
         try:
             await run_hook(before, "before", facts, order.on_wait)
-            done = await _Run(connection, order).run()
+            done = await _run(connection, order)
+        except CapsaError as error:
+            failure = error
+            raise
         finally:
             made = done.snapshot.id[:ID_SHOWN] if done.snapshot else ""
             try:
@@ -155,32 +170,46 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                     after, "after", facts | {"CAPSA_EXIT": str(done.exit_code), "CAPSA_SNAPSHOT": made}, order.on_wait
                 )
             except CapsaError as error:
-                done.left_undone = done.left_undone or error.message
+                done.left_undone = f"{done.left_undone} {error.message}".lstrip()
+                done.warnings += (error.message,)
+                if failure is not None:
+                    failure.hint = f"{failure.hint} {error.message}".lstrip()
         return done
 
 
+async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
+    rule = order.rule
+    sources = sources_of(connection.home.root, rule, had=order.had, may_be_empty=order.meant)
+    sources = replace(sources, replaces=order.by_hand or rule.mirror is not None)
+    sources = await with_unfinished_restores(connection, rule, sources)
+    done = await _Run(connection, order, sources).run()
+    done.unmatched, done.warnings = tuple(sources.exclusions.idle), tuple(sources.exclusions.warnings)
+    if sources.unfinished:
+        done.warnings += (f"A restore of {rule.key} is not finished, so its missing files stay in the backup.",)
+    if not order.dry_run:
+        note_changing(connection.home.root, rule.key, done.changing)
+    return done
+
+
+async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:
+    """Add to a summary which computers have copies, and which have no space for the missing ones."""
+    roster, status = await connection.roster(), await ask_status(connection.link)
+    done.full = tuple(one.name for one in status.refusing) if done.exit_code else ()
+    done.holders = tuple(
+        roster.device_name(NodeId(one.node)) if one.owner == connection.home.owner else one.name
+        for one in status.keepers
+    )
+
+
 class _Run:
-    def __init__(self, connection: HomeConnection, order: BackupOrder) -> None:
-        rule = order.rule
-        check_folder(rule.folder, order.had)
+    def __init__(self, connection: HomeConnection, order: BackupOrder, sources: PutSources) -> None:
         self._connection = connection
         self._order = order
-        self._rule = rule
-        self._done = BackupSummary(rule.key, rule.folder)
-        found = make_sources(
-            [rule.folder],
-            rule.key,
-            homes=[connection.home.root],
-            exclude=rule.exclude,
-            one_file_system=rule.one_file_system,
-            snapshot=order.may_snapshot,
-        )
-        found = replace(found, borders=replace(found.borders, caches=rule.caches, specials=True))
-        self._all = replace(found, findings=None)
-        replaces = order.by_hand or rule.mirror is not None
-        # What a command has just written is complete; and a second run for busy files would repeat the commands.
-        quiet_s = 0.0 if order.may_snapshot and (rule.before or rule.after) else order.quiet_s
-        self._sources = SettledSources.of(found, clock=connection.clock, quiet_s=quiet_s, replaces=replaces)
+        self._rule = order.rule
+        self._done = BackupSummary(order.rule.key, order.rule.folder)
+        self._sources = sources
+        self._all = replace(sources, findings=None)
+        self._has_made_way = False
         self._is_unshown = self._has_shown = False
         """Whether a deleted file is missing from every snapshot; whether a snapshot was made for such files."""
         self._suspects_loss = self._deletions_wait = False
@@ -189,22 +218,21 @@ class _Run:
 
     async def run(self) -> BackupSummary:
         order, rule, done = self._order, self._rule, self._done
-        if not order.may_snapshot:
-            await self._store()
-            return done
-        snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder)
-        rest = None if order.dry_run else await Rest.look(self._connection, rule, self._all)
-        if not order.dry_run:
+        snapshot, rest = await RunSnapshot.open(self._connection, self._sources, rule.folder), None
+        if order.may_snapshot and not order.dry_run:
+            rest = await self._look_when_quiet()
             await self._look_for_losses(snapshot.before)
-        may_repair = self._suspects_loss or (self._has_old_damage and order.by_hand)
+        may_repair = order.reread or self._suspects_loss or (self._has_old_damage and order.by_hand)
         if rest is not None and not may_repair and await self._repeat(snapshot, rest):
             await self._tidy(snapshot, rest)
             return done
         if order.meant:
             snapshot.away = []
-        elif order.by_hand or rule.mirror:
+        else:
             await snapshot.check_not_emptied()
         await self._store(rest.tree.size if rest else None)
+        if not (order.may_snapshot or self._has_made_way or snapshot.has_new_flaws()):
+            return done  # a restore adds these files to the last snapshot
         try:
             await self._finish(snapshot)
             if not order.dry_run:
@@ -214,6 +242,17 @@ class _Run:
                 raise
             done.left_undone = error.message  # all files are stored: the rest is left to a later run
         return done
+
+    async def _look_when_quiet(self) -> Rest | None:
+        """Scan the folder; again after a pause if it has just changed, since a file may be half written."""
+        connection, rule, quiet_s = self._connection, self._rule, self._order.quiet_s
+        rest = await Rest.look(connection, rule, self._all)
+        for _ in range(0 if rule.before else _QUIET_WAITS_MAX):  # what a command has just written is complete
+            if rest is None or not 0 <= (age := connection.clock.now() - rest.tree.newest_ns / 1e9) < quiet_s:
+                break
+            await asyncio.sleep(quiet_s - age)
+            rest = await Rest.look(connection, rule, self._all)
+        return rest
 
     async def _look_for_losses(self, last: StoredSnapshot | None) -> None:
         """Find out whether this run may have something to repair."""
@@ -241,7 +280,6 @@ class _Run:
         if order.by_hand and (made := await snapshot.repeat()) is None:
             return False
         done.files, done.copies, done.snapshot = before.record.files, rest.copies, made if order.by_hand else None
-        done.unmatched = tuple(self._sources.exclusions.idle)
         order.progress(before.record.size)
         for skipped in sorted(rest.tree.skipped, key=lambda one: one.key):
             order.report(SkippedFile(skipped.key, skipped.what))
@@ -256,10 +294,11 @@ class _Run:
             options,
             copies=rule.copies,
             wait=order.by_hand,
+            reread=order.reread,
             local_copy=local_copy,
             movable=order.by_hand or rule.movable,
         )
-        errors: list[CapsaError] = []
+        errors, is_single = list[CapsaError](), bool(rule.stdin_from) or not is_folder(rule.folder)
         async for result in put_sources(
             connection,
             self._sources,
@@ -269,7 +308,9 @@ class _Run:
             begin=order.begin,
             before_removal=self._make_way,
         ):
-            if isinstance(result, FailedFile) and not self._has_failed(result):
+            if isinstance(result, FailedFile) and is_single:
+                raise result.error
+            if isinstance(result, FailedFile) and isinstance(result.error, NotFoundError):  # it was deleted meanwhile
                 continue
             if isinstance(result, FailedFile):
                 done.failed += 1
@@ -277,21 +318,13 @@ class _Run:
             else:
                 self._count(result)
             order.report(result)
-        done.busy, done.failure = len(self._sources.busy), errors[0].message if errors else ""
-        done.unmatched = tuple(self._sources.exclusions.idle)
-        if errors and (isinstance(errors[0], NoSpaceError) or not (order.by_hand or done.files or done.busy)):
+        assert self._sources.findings is not None
+        done.changing = tuple(sorted(self._sources.findings.changing))
+        done.busy, done.failure = len(done.changing), errors[0].message if errors else ""
+        if errors and (isinstance(errors[0], NoSpaceError) or not (order.by_hand or done.files)):
             raise errors[0]
-        if not order.dry_run:
+        if not order.dry_run and not rule.stdin_from:
             note_place(connection.home.root, rule.folder, rule.key)
-
-    def _has_failed(self, file: FailedFile) -> bool:
-        """Whether the owner is to know of a file: not if it vanished, or is being written and can be waited for."""
-        if isinstance(file.error, ChangedError) and not self._order.by_hand:
-            self._sources.busy.add(file.key)
-            if self._sources.quiet_s and self._sources.findings:
-                self._sources.findings.failed.discard(file.key)
-            return not self._sources.quiet_s
-        return not isinstance(file.error, NotFoundError)
 
     def _count(self, result: PutResult) -> None:
         done = self._done
@@ -306,20 +339,19 @@ class _Run:
             done.sent += result.size * (result.what != "unchanged")
             done.new, done.changed = done.new + (result.what == "new"), done.changed + (result.what == "changed")
         elif isinstance(result, RemovedFile):
-            done.stored += 1
+            done.stored, self._has_made_way = done.stored + 1, True
 
     async def _finish(self, snapshot: RunSnapshot) -> None:
         connection, rule, order, done = self._connection, self._rule, self._order, self._done
-        assert self._sources.findings is not None
-        self._sources.findings.passed |= self._sources.busy
-        tally = await snapshot.compare()
+        tally = await snapshot.compare(verbose=order.verbose)
+        done.changes = tally.changes or {}
         done.new, done.changed = done.new + tally.new, done.changed + tally.changed  # a dry run has counted, too
         done.gone, done.away = tally.gone, tuple(snapshot.away)
         done.failed = max(done.failed, failed := snapshot.record(owns=True).failed)
         done.failure = done.failure or ("A disk in it came or went meanwhile." if failed else "")
         if order.dry_run:
             return
-        if not order.meant and (order.by_hand or rule.mirror):
+        if not order.meant:
             await snapshot.check_not_emptied()  # it may have been deleted while it was read
         if not order.by_hand and (tally.differs or done.stored) and not await paused_until(connection):
             await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
@@ -329,9 +361,9 @@ class _Run:
             self._suspects_loss = (await glance_at_summary(connection.link)).suspects_loss
         if self._suspects_loss or (self._has_old_damage and (done.stored or order.by_hand)):
             done.repaired = await renew_claims(connection) > 0  # first, since the new snapshot builds on the last one
-        if rule.mirror and tally.unshown:
+        if rule.mirror and tally.unshown and not self._sources.unfinished:
             await self._follow_deletions(self._show_all)
-        is_same = snapshot.is_as_before(tally, partial=bool(failed)) and not (self._suspects_loss and done.stored)
+        is_same = snapshot.is_as_before(tally) and not (self._suspects_loss and done.stored)
         if order.by_hand or self._has_shown or not is_same:
             done.snapshot = await snapshot.make(owns=True)
             if done.snapshot.damaged and not done.failed:
@@ -364,12 +396,7 @@ class _Run:
         with suppress(CapsaError):
             await compact_if_due(connection)
         if order.by_hand:
-            roster, status = await connection.roster(), await ask_status(connection.link)
-            done.full = tuple(one.name for one in status.refusing) if done.exit_code else ()
-            done.holders = tuple(
-                roster.device_name(NodeId(one.node)) if one.owner == connection.home.owner else one.name
-                for one in status.keepers
-            )
+            await name_holders(connection, done)
 
     async def _follow_deletions(self, before: Before) -> None:
         """Take what is gone out of the view; if that cannot be, the snapshot is right all the same."""
@@ -377,7 +404,7 @@ class _Run:
         limit = None if self._order.by_hand or limit == ALL_MAY_GO else limit
         predecessors = (await connection.roster()).predecessors(connection.home.node)
         try:
-            mirror = Mirror(connection.files(), self._sources, limit, predecessors, self._look_for)
+            mirror = Mirror(connection, self._sources, limit, predecessors, self._look_for)
             async for _ in mirror.carry_out(before):
                 pass
         except CapsaError as error:

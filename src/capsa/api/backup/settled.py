@@ -1,4 +1,4 @@
-"""Folders that are there, and files in them that are not being written just now."""
+"""Sources that are there; and, for `put --watch`, the files in them that are not being written just now."""
 
 from __future__ import annotations
 
@@ -17,12 +17,14 @@ from capsa.runtime import Clock
 
 
 def check_folder(folder: str, files: int = 0) -> None:
-    """Raise unless the folder can be listed, and has something in it if it had so many `files` before."""
+    """Raise unless a path is a file, or a folder that can be listed and is not empty if it had `files` before."""
+    if os.path.isfile(folder):  # noqa: PTH113 - it never raises
+        return
     try:
         with os.scandir(folder) as found:
             is_empty = next(found, None) is None
     except OSError as error:
-        hint = "Name a folder; 'capsa put' stores single files." if isinstance(error, NotADirectoryError) else ""
+        hint = "Name a folder or a regular file." if isinstance(error, NotADirectoryError) else ""
         raise from_os_error(error, f"{folder} cannot be read", hint) from None
     if is_empty and files:
         raise UsageError(f"{folder} is empty, but had {count_of(files, 'file')}.", "Is its disk mounted?")
@@ -31,20 +33,17 @@ def check_folder(folder: str, files: int = 0) -> None:
 class SettledSources(PutSources, frozen=True, kw_only=True):
     """Sources without the files that changed within the last `quiet_s` seconds, whose keys are added to `busy`.
 
-    Their sizes and times go into `unstored`. Only if it `replaces` does a file make way for a folder, or the reverse.
+    Their sizes and times go into `unstored`.
     """
 
     clock: Clock
     quiet_s: float
     busy: set[str]
-    replaces: bool = False
 
     @classmethod
-    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float, replaces: bool = False) -> Self:
+    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float) -> Self:
         """Return the same sources without what changed lately."""
-        return cls(
-            **asdict(replace(sources, unstored=set())), clock=clock, quiet_s=quiet_s, busy=set(), replaces=replaces
-        )
+        return cls(**asdict(replace(sources, unstored=set(), replaces=False)), clock=clock, quiet_s=quiet_s, busy=set())
 
     def find(self) -> Iterator[Found]:
         """Yield all files to put that have settled."""
@@ -55,9 +54,6 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
                     self.unstored.add((found.fingerprint.size, found.fingerprint.mtime_ns))
             else:
                 yield found
-
-    def lies_in_folder(self, key: str) -> bool:
-        return self.replaces
 
     def _is_busy(self, job: Job) -> bool:
         if job.folder_metadata or job.fingerprint is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
@@ -16,9 +16,10 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recovery import OWN_FILES
 from capsa.client.gets.prefetch import Prefetcher
-from capsa.client.gets.restore import selected
+from capsa.client.gets.restore import Wanted, selected
 from capsa.client.gets.spool import Spooled
 from capsa.client.puts.walk import shown
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.status import NamedNode
@@ -132,8 +133,14 @@ class HolderVisits:
             visited |= await self._prefetch(before)
             await self._await_visit(before, "The list of files cannot be read yet")
 
-    async def write(self, contents: Contents, key: str, write_round: Callable[[], Awaitable[None]]) -> None:
-        """Call `write_round`, which restores a key of the `contents` by way of `blocks`, until no file is postponed."""
+    async def write(
+        self,
+        contents: Contents,
+        key: str,
+        write_round: Callable[[], Awaitable[None]],
+        wanted: Wanted = lambda version: True,
+    ) -> None:
+        """Call `write_round`, which restores the `wanted` files of a key through `blocks`, until none is postponed."""
         is_snapshot = not isinstance(contents, CurrentContents)
         if is_snapshot and not self._gaps:
             self._is_uncertain = False  # only an interrupted backup of a revoked computer can be hidden
@@ -150,7 +157,9 @@ class HolderVisits:
             nodes = {*before.online, *(one.node for one in before.offline)}
             if visited >= nodes:
                 raise UnreachableError(f"{problem}: every node was asked, and blocks are missing.", self._hint())
-            visited |= await self._prefetch(before, contents, key)
+            visited |= await self._prefetch(
+                before, (one async for one in selected(contents, Selection(key)) if wanted(one))
+            )
             if self._is_uncertain:
                 await self._prefetch(before)
             if not self.blocks.can_continue and not visited >= nodes:
@@ -178,12 +187,11 @@ class HolderVisits:
             return False
         return any(one.node not in writers for one in self._unvisited(await ask_presence(self._connection)))
 
-    async def _prefetch(self, presence: Presence, contents: Contents | None = None, key: str = "") -> set[bytes]:
+    async def _prefetch(self, presence: Presence, versions: AsyncIterator[VersionEntry] | None = None) -> set[bytes]:
         if not presence.online:
             return set()
-        self._on_prefetch(self._spool.folders[-1], contents is None)
+        self._on_prefetch(self._spool.folders[-1], versions is None)
         await self._keep_records()
-        versions = selected(contents, Selection(key)) if contents else None
         visited = await self.blocks.prefetch(presence.online, versions)
         for node in visited:
             await self._connection.workers.run(Lane.SEAL, self._spool.write, Spooled.VISIT, node)

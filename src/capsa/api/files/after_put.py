@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
 
+from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import UNSTORED_MAX
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources, is_folder
@@ -22,7 +23,6 @@ from capsa.client.catalog.removal import Removed
 from capsa.client.files.disk_paths import status_of
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
 from capsa.core.catalog.view import KeyView
@@ -62,7 +62,7 @@ async def finish_put(
     if mirror is not None:
         try:
             predecessors = (await connection.roster()).predecessors(connection.home.node)
-            folders = Mirror(connection.files(), sources, mirror, predecessors)
+            folders = Mirror(connection, sources, mirror, predecessors)
             async for removed in folders.preview() if dry_run else folders.carry_out(make):
                 for one in made[reported:]:
                     yield one
@@ -97,7 +97,7 @@ class Mirror:
 
     def __init__(
         self,
-        files: Files,
+        connection: HomeConnection,
         sources: PutSources,
         limit: MirrorLimit | None,
         predecessors: Collection[NodeId] = (),
@@ -107,7 +107,7 @@ class Mirror:
 
         Without a `limit` all may go. `on_gone` is given the keys that are to go, before any does.
         """
-        self._files = files
+        self._files = files = connection.files()
         self._on_gone = on_gone
         self._limit = limit
         self._unstored = sources.unstored
@@ -115,7 +115,11 @@ class Mirror:
             FolderMirror(
                 files,
                 StoredFolder(
-                    path, sources.key_of(path), sources.exclusions.of(path), borders=sources.borders_of(Path(path))
+                    path,
+                    sources.key_of(path),
+                    sources.exclusions.of(path),
+                    borders=sources.borders_of(Path(path)),
+                    former=track_folder(connection, path, sources.key_of(path)),
                 ),
                 sources.unstored,
                 predecessors,

@@ -15,13 +15,14 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
 from capsa.client.gets.attributes import AttributeRules
 from capsa.client.gets.blocks import PostponedError
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
-from capsa.client.gets.restore import Comparison, Order, Restored, Restorer, selected
+from capsa.client.gets.restore import Comparison, Order, Restored, Restorer, Wanted
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.puts.jobs import Progress
 from capsa.client.puts.journal import Journal
@@ -144,6 +145,7 @@ async def get_folder(
     numeric_ids: bool = False,
     privileged: bool = False,
     compared: Comparison | None = None,
+    wanted: Wanted = lambda version: True,
     prefetcher: Prefetcher | None = None,
     progress: Progress,
     begin: Callable[[str], None] = lambda key: None,
@@ -170,7 +172,7 @@ async def get_folder(
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     rules = None if isinstance(contents, OthersContents) else AttributeRules(numeric_ids, privileged)
     progress = prefetcher.counting_once(progress) if prefetcher else progress
-    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name, rules, compared)
+    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name, rules, compared, wanted)
     restorer = Restorer(prefetcher or connection.link, order, workers=connection.workers)
     is_first = prefetcher is None or not prefetcher.rounds
     origins = None if isinstance(contents, OthersContents) else await _open_origins(connection, contents, order)
@@ -178,14 +180,14 @@ async def get_folder(
         await origins.begin()
 
     def versions() -> AsyncIterator[VersionEntry]:
-        return (one async for one in selected(contents, selection) if prefetcher is None or prefetcher.is_due(one))
+        return (one async for one in order.versions(contents) if prefetcher is None or prefetcher.is_due(one))
 
     if prefetcher:
         await prefetcher.begin_round(versions())
     # No task group: the caller may take each item in a task of its own.
     restoring = asyncio.create_task(restorer.restore(versions))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
-    found = not is_first
+    found = not is_first or compared is not None
     try:
         while (restored := await done.get()) is not None:
             found = True
@@ -209,7 +211,7 @@ async def get_folder(
 
 async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins:
     journal = Journal(connection.link, connection.keys, connection.entropy)
-    current = await connection.contents() if connection.view else shown
+    current = shown if isinstance(shown, CurrentContents) else await connection.contents()
     return RestoredOrigins(journal, current, order, connection.home.node, connection.workers)
 
 

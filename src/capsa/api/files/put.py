@@ -16,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace as replace_options
 
 from capsa.api.files.after_put import finish_put
+from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.small_changes import write_small
 from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
@@ -85,6 +86,8 @@ async def put_sources(
     of each file that is read, on any thread. `capsa.api.files.after_put` has what may follow a put of folders.
     """
     files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
+    for folder in () if dry_run else filter(is_folder, sources.paths):
+        track_folder(connection, folder, sources.key_of(folder))
     if expected is not None:
         assert sources.key is not None
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent

@@ -1,7 +1,7 @@
 """One put of many files, on top of `Files.put`.
 
-It reads a file again that changed while it was read, moves to the bin what a file has replaced on the disk, and notes
-where each file was found, for a later mirror.
+It reads a file again that changed while it was read, lists a folder again that changed meanwhile, moves to the bin
+what a file has replaced on the disk, and notes where each file was found, for a later mirror.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from capsa.api.files.sources import PutSources
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow, stored_file_of
 from capsa.client.catalog.removal import Removed, Remover
 from capsa.client.catalog.writer import ClashError
-from capsa.client.puts.changes import What
+from capsa.client.puts.changes import LinkClashError, What
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.jobs import Job, Progress, PutOptions, Stored
 from capsa.client.puts.journal import Journal, Origin
 from capsa.client.puts.sources import Source
-from capsa.client.puts.walk import Skipped
+from capsa.client.puts.walk import Found, Skipped
 from capsa.core.control.status import AwayLine
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.restore_paths import Selection
@@ -38,9 +38,12 @@ from capsa.errors import (
     NotFoundError,
     RefusedError,
 )
+from capsa.runtime import Lane
 
 AGAIN_MAX: Final = 1000
-"""Files that are read again, at the end, since they changed while they were read. What is more has failed."""
+"""Files that are read again, at the end, since they changed while they were read. A backup has no such limit."""
+_WALKS_MAX: Final = 3
+"""How often a put for a snapshot lists the folders that keep changing."""
 
 UNSTORED_MAX: Final = 10_000
 """How many failed files are remembered."""
@@ -118,8 +121,18 @@ class PutRun:
 
     async def put(self, files: Files, progress: Progress) -> AsyncIterator[PutResult]:
         """Store everything, and yield each file when it is durable and recorded; raises as `Files.put`."""
-        way = self._way(files)
-        async for found in self._put(files, self._jobs(), progress):
+        findings = self._sources.findings
+        for _ in range(_WALKS_MAX):
+            found = self._sources.find()
+            async for result in self._put_found(files, filter(findings.is_new, found) if findings else found, progress):
+                yield result
+            # A file that was renamed meanwhile may have been missed under both names.
+            if findings is None or not await files.workers.run(Lane.SEAL, findings.folders.find_changes):
+                return
+
+    async def _put_found(self, files: Files, walked: Iterable[Found], progress: Progress) -> AsyncIterator[PutResult]:
+        way, self._again = self._way(files), []
+        async for found in self._put(files, self._jobs(walked), progress):
             while self._aside:
                 yield self._aside.popleft()
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
@@ -134,7 +147,7 @@ class PutRun:
                 if self._is_reported(stored.key, stored.error) and not self._takes_again(stored):
                     yield self._result(stored)
         if self._again:
-            jobs = (self._watched(replace(job, size=None, fingerprint=None)) for job in self._again)
+            jobs = (replace(job, size=None, fingerprint=None, open=partial(self._reopen, job)) for job in self._again)
             async for stored in self._put(files, jobs, progress):
                 yield self._result(stored)
 
@@ -157,7 +170,7 @@ class PutRun:
     async def preview(self, files: Files) -> AsyncIterator[PutResult]:
         """Report what `put` would do, without doing it."""
         way = self._way(files, dry_run=True)
-        async for found in files.preview(self._jobs(), self._options):
+        async for found in files.preview(self._jobs(self._sources.find()), self._options):
             while self._aside:
                 yield self._aside.popleft()
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
@@ -179,12 +192,14 @@ class PutRun:
 
     def _way(self, files: Files, *, dry_run: bool = False) -> WayMaker:
         """Return what removes keys in the way of others; only files found in folders prove that they replaced them."""
-        may_replace = self._sources.lies_in_folder if self._options.new_version else lambda _: False
+        may_replace = (
+            self._sources.lies_in_folder if self._options.new_version and self._sources.replaces else lambda _: False
+        )
         return WayMaker(files.remover, may_replace, self._aside.append, dry_run=dry_run, before=self._before_removal)
 
-    def _jobs(self) -> Iterator[Job]:
+    def _jobs(self, walked: Iterable[Found]) -> Iterator[Job]:
         """Yield the files that are found, and put everything else aside."""
-        for found in self._sources.find():
+        for found in walked:
             if isinstance(found, Skipped):
                 self._aside.append(SkippedFile(found.key, found.what))
                 if self._sources.findings is not None:
@@ -200,8 +215,8 @@ class PutRun:
 
     def _jobs_of(self, keys: Collection[str]) -> Iterator[Job]:
         """Find the files of these keys again."""
-        yield from (job for job in self._jobs() if job.key in keys)
-        self._aside.clear()  # it was reported the first time
+        sources = replace(self._sources, findings=None)  # this walk must not hide a change from the next one
+        return self._jobs(one for one in sources.find() if isinstance(one, Job) and one.key in keys)
 
     def _is_reported(self, key: str, error: CapsaError | None) -> bool:
         """Whether to report a key: a folder only if it failed, and its files do not report the same."""
@@ -213,7 +228,8 @@ class PutRun:
     def _takes_again(self, stored: Stored) -> bool:
         """Whether a file changed while it was read and is to be read once more, later."""
         changed = isinstance(stored.error, ChangedError) and stored.key in self._begun
-        if not changed or not self._begun[stored.key][1].repeatable or len(self._again) >= AGAIN_MAX:
+        are_too_many = len(self._again) >= AGAIN_MAX and not self._sources.takes_changing
+        if not changed or not self._begun[stored.key][1].repeatable or are_too_many:
             return False
         self._again.append(self._begun[stored.key][1])
         return True
@@ -225,6 +241,13 @@ class PutRun:
         self._begun.setdefault(job.key, (time.monotonic(), job))
         self._begin(job.key)
         return job.open()
+
+    def _reopen(self, job: Job) -> Source:
+        source, findings = self._open(job), self._sources.findings
+        if findings and self._sources.takes_changing:
+            findings.changing.discard(job.key)  # only the last reading counts
+            source.on_change = partial(findings.changing.add, job.key)
+        return source
 
 
 class WayMaker:
@@ -244,7 +267,7 @@ class WayMaker:
         self._may_replace = may_replace
         self._report = report
         self._dry_run = dry_run
-        self._before = None if dry_run else before
+        self._before = before
         self._tried: dict[str, CapsaError | None] = {}
         self._files: set[str] = set()
         self._folders: list[tuple[str, str]] = []
@@ -265,6 +288,8 @@ class WayMaker:
         """
         if not isinstance(error, ClashError) or not self._may_replace(key):
             return error
+        if isinstance(error, LinkClashError) and self._before is None:
+            return error
         above = error.other == key or key.startswith(error.other + SEPARATOR)
         place = error.other if above else key + SEPARATOR
         if of_folder:
@@ -272,7 +297,7 @@ class WayMaker:
             return error
         if place not in self._tried:
             try:
-                if self._before is not None:
+                if self._before is not None and not self._dry_run:
                     await self._before(place if above else key)
                 self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(key))
             except IncompleteError as refusal:  # other files can be stored all the same

@@ -6,26 +6,38 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice
+from operator import attrgetter
 from shlex import quote
 
 from msgspec.structs import replace
 
-from capsa.api.files.sources import PutSources, is_folder
+from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import portable
+from capsa.api.home.places import absolute, portable
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
+from capsa.client.files.disk_paths import status_of
 from capsa.client.puts.jobs import Job
-from capsa.client.puts.mounts import Mounts
+from capsa.client.puts.mounts import CACHE_TAG, Mounts
 from capsa.client.puts.walk import Skipped, shown, walk
 from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import count_changes, newest_first
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.files.names import SEPARATOR
-from capsa.core.snapshots.runs import PINNED, RunRecord, Tally, fewest_files, first_few
+from capsa.core.files.names import SEPARATOR, overlap
+from capsa.core.files.pages import Kind
+from capsa.core.snapshots.runs import (
+    CHANGING_SIZE_MAX,
+    PINNED,
+    RunFilters,
+    RunRecord,
+    Tally,
+    covering,
+    fewest_files,
+    first_few,
+)
 from capsa.core.text.quantities import count_of
 from capsa.errors import ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.runtime import Lane
@@ -57,7 +69,7 @@ class RunSnapshot:
         key, here = sources.key_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
         series = [one for one in await find_snapshots(connection) if one.prefix == key and one.maker in own]
-        earlier = newest_first(one for one in series if one.run or not one.name)
+        earlier = newest_first(one for one in series if (one.run or not one.name) and not one.imported)
         run = cls(connection, sources, path, next(iter(earlier), None))
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
         if (before := run.before) and before.run and (before.maker, before.run.folder) == (here, portable(path)):
@@ -66,6 +78,8 @@ class RunSnapshot:
 
     async def check_not_emptied(self, *, nearly: bool = True) -> None:
         """Raise `RefusedError` if the folder has lost all its files, or `nearly`, as when its disk is not mounted."""
+        if self._sources.streams or self._sources.unfinished:
+            return
         files = self.before.record.files if self.before else 0
         fewest = min(files, 1) if self.away or not (nearly and self.before and self.before.run) else fewest_files(files)
         if not fewest or (found := await self._connection.workers.run(Lane.SEAL, self._count, fewest)) == fewest:
@@ -83,10 +97,10 @@ class RunSnapshot:
         files = (one for one in found if not isinstance(one, Skipped) and not getattr(one, "folder_metadata", False))
         return sum(1 for _ in islice((one for one in files if not isinstance(one, Job) or one.key != self.key), most))
 
-    async def compare(self) -> Tally:
+    async def compare(self, *, verbose: bool = False) -> Tally:
         """Count what the put has found to be different; `ChangedError` if the folder itself went meanwhile."""
         began, now = self._findings.mounts[self._path], Mounts(self._path)
-        if began.top != now.top or not is_folder(self._path):
+        if began.top != now.top or not (self._sources.streams or status_of(self._path)):
             raise ChangedError(f"{shown(self._path)} vanished while it was read.", "Is its disk mounted?")
         disks, known = self._disks(now), self.before.run.disks if self.before and self.before.run else ()
         changed = (key for key, name in self._disks(began).items() if disks.get(key) != name)
@@ -96,8 +110,10 @@ class RunSnapshot:
         self.away = [key for key in self.away if await contents.is_folder(key)]
         self._findings.passed.update(self.away)
         with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
-            return await count_changes(self._listing(), contents, self.key, self._shown)
-        return await count_changes(Contents(self._connection.link, {}), contents, self.key, self._shown)
+            return await count_changes(self._listing(), contents, self.key, self._shown, verbose=verbose)
+        return await count_changes(
+            Contents(self._connection.link, {}), contents, self.key, self._shown, verbose=verbose
+        )
 
     async def pin_before(self) -> Snapshot | None:
         """Keep the snapshot before from all rules; one of another computer as a copy, since only that may change it."""
@@ -135,16 +151,27 @@ class RunSnapshot:
         # A folder that is skipped for what is in it, such as a cache, is known by that again.
         skipped = sorted(within(set(findings.skipped)), key=lambda key: findings.skipped[key] != "mount")
         entered = (key for key in self._disks(findings.mounts[self._path]) if findings.has(key) or key in unread)
+        marked = self.before.run.changing if self.before and self.before.run else ()
+        still_marked = {key for key in marked if any(overlap(key, other) for other in unread)}
+        borders, listed = self._sources.borders, self._sources.exclusions.listed
+        tags = [tag for tag in borders.tags if tag != CACHE_TAG]
+        top, has_filters = str(absolute(self._path)), bool(listed or tags or borders.size_max is not None)
+        filters = RunFilters(
+            os.fsencode(top), (*map(os.fsencode, listed),), (*map(os.fsencode, tags),), borders.size_max
+        )
+        fits = first_few(texts := (*patterns, *listed, *tags, top)) == texts
         return RunRecord(
-            portable(self._path),
+            b"" if self._sources.streams else portable(self._path),
             self._lamport,
             owns,
             failed=len(within(findings.failed)),
-            unread=first_few(unread),
+            unread=covering(unread),
             exclude=tuple(map(os.fsencode, first_few(patterns))),
             skipped=first_few(skipped),
             disks=first_few(sorted({*self.away, *entered})),
-            whole=all(len(first_few(some)) == len(some) for some in (unread, patterns)),
+            whole=fits and not has_filters,
+            changing=covering(within(findings.changing | still_marked), CHANGING_SIZE_MAX),
+            filters=filters if fits and has_filters else None,
         )
 
     def _shown(self, view: KeyView) -> Sequence[VersionEntry]:
@@ -158,15 +185,32 @@ class RunSnapshot:
         return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 
     def _shows(self, version: VersionEntry) -> bool:
-        """Whether a version was found; or is like a file that was not stored, which may be itself under a new name."""
-        findings, is_alike = self._findings, (version.size, version.mtime_ns) in self._sources.unstored
-        return findings.shows(version) or (is_alike and bool(findings.failed or findings.passed))
+        """Whether a version was found, or is carried over.
 
-    def is_as_before(self, tally: Tally, *, partial: bool) -> bool:
+        Besides unread files, that is so for those that a restore has yet to write, and for a file with the size and
+        time of one that was not stored: it may have been renamed.
+        """
+        findings, sources = self._findings, self._sources
+        if findings.shows(version):
+            return True
+        if version.key in sources.unfinished and version.kind is Kind.FOLDER:
+            return True
+        may_be_renamed = version.kind is Kind.FILE and (version.size, version.mtime_ns) in sources.unstored
+        if is_carried := version.key in sources.unfinished or (may_be_renamed and bool(findings.failed)):
+            findings.passed.add(version.key)
+        return is_carried
+
+    def has_new_flaws(self) -> bool:
+        """Whether files are unread or marked which the snapshot before does not name."""
+        now, before = self.record(owns=True), (self.before and self.before.run) or RunRecord(b"")
+        return not ({*now.unread} <= {*before.unread} and {*now.changing} <= {*before.changing})
+
+    def is_as_before(self, tally: Tally) -> bool:
         """Whether this computer's last run has made the same snapshot already."""
         if (before := self.before) is None or before.run is None or tally.differs:
             return False
-        return (before.device, before.partial) == (self._connection.home.node, partial)
+        looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters")
+        return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))
 
     def _disks(self, mounts: Mounts) -> dict[str, str]:
         return {f"{self.key}{SEPARATOR}{key}": name for key, name in mounts.disks.items()}

@@ -20,7 +20,8 @@ from capsa.client.puts.findings import Findings
 from capsa.client.puts.jobs import Job, Stored
 from capsa.client.puts.mounts import Borders, Mounts, made_up_devices, own_devices
 from capsa.client.puts.sources import FileSource, Readable, StreamSource
-from capsa.client.puts.walk import Found, folder_id, shown, walk
+from capsa.client.puts.walk import Found, folder_id, named_exactly, shown, walk
+from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError, UsageError
 
 
@@ -46,6 +47,12 @@ class PutSources(Struct, frozen=True):
     """Size and time of the files that a put did not store: a mirror keeps what may be their earlier names."""
     findings: Findings | None = None
     """Where a put notes what it meets, if a snapshot is to show just that."""
+    replaces: bool = True
+    """Whether a stored file makes way for a folder that has its name now, and the reverse."""
+    takes_changing: bool = False
+    """Whether a file that changes in its second reading, too, is stored as read, and noted in the `findings`."""
+    unfinished: HashSet = field(default_factory=HashSet)
+    """The keys that an unfinished restore is to write. The times and permissions of its folders are not stored."""
 
     @property
     def size(self) -> int | None:
@@ -82,7 +89,10 @@ class PutSources(Struct, frozen=True):
         if is_folder(path):
             if self.findings is not None:
                 self.findings.mounts.setdefault(path, Mounts(path))
-            yield from walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)))
+            listed = self.findings.folders if self.findings else None
+            for one in walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)), listed=listed):
+                if not (isinstance(one, Job) and one.is_folder and one.key in self.unfinished):
+                    yield one
         elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
             hint = f"Store its present content through stdin: capsa put - --as {key} < {path}"
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
@@ -182,7 +192,8 @@ def _job_of(path: str, key: str) -> Job:
     if found is None:
         return Job(key, partial(FileSource, Path(path)))
     fingerprint, attributes = AttributeReader().read(os.path.realpath(path), found)
-    return Job(key, partial(FileSource, Path(path)), fingerprint.size, fingerprint=fingerprint, attributes=attributes)
+    opener = partial(FileSource, Path(path))
+    return named_exactly(Job(key, opener, fingerprint.size, fingerprint=fingerprint, attributes=attributes, path=path))
 
 
 def is_folder(path: str) -> bool:

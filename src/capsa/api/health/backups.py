@@ -49,7 +49,8 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
             Finding("backup", Level.ERROR, f"Programs are refused by {doors}: the keys are locked.", remedy)
         )
     for rule, history in known:
-        unreadable = "" if rule.before else _look_at(rule.folder, history.files)  # which may mount it
+        # The command of `before` may mount the folder.
+        unreadable = "" if rule.before or rule.stdin_from else _look_at(rule.folder, history.files)
         findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))
     for one in watched_folders(home.root):
         if one.problem:

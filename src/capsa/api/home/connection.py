@@ -71,7 +71,7 @@ class HomeConnection:
     view: Contents | None = field(default=None, repr=False)
     """The files to read in place of the current catalog: those of a snapshot, or of another member's folder."""
     covered: tuple[str, ...] = ()
-    """The folders that the snapshots of the `view` show, if that is only a part of what was asked for."""
+    """The folders that the snapshots of the `view` show, unless they show everything."""
 
     @property
     def keys(self) -> OwnerKeys:

@@ -16,9 +16,9 @@ from capsa.core.backups import FolderRecord
 from capsa.core.claims import COPIES_MAX
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, FolderRule, parse_time_of_day
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, FolderRule, is_tag, parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules, parse_keep_count, parse_keep_within
-from capsa.core.text.quantities import parse_duration, show_seconds
+from capsa.core.text.quantities import parse_duration, parse_size, show_seconds
 from capsa.errors import UsageError
 
 _WORDS_MAX: Final = 64
@@ -30,6 +30,10 @@ _EXAMPLES: Final = {
     "at": '"03:00"',
     "watch": "true",
     "exclude": '["*.tmp"]',
+    "exclude_file": '["~/excludes.txt"]',
+    "exclude_if_present": '[".nobackup"]',
+    "exclude_larger_than": '"2GB"',
+    "stdin_from": '"pg_dump shop"',
     "one_file_system": "true",
     "mirror": "true",
     "mirror_max": '"30%"',
@@ -114,6 +118,9 @@ def folder_table(folder: FolderRecord, more: Mapping[str, object] | None = None)
         "at": "" if folder.at is None else f"{folder.at // 60:02}:{folder.at % 60:02}",
         "watch": folder.watch,
         "exclude": list(folder.exclude),
+        "exclude_file": list(folder.exclude_file),
+        "exclude_if_present": list(folder.exclude_if_present),
+        "exclude_larger_than": "" if folder.exclude_larger_than is None else str(folder.exclude_larger_than),
         "one_file_system": folder.one_file_system,
         "mirror": bool(folder.mirror_max),
         "mirror_max": "" if folder.mirror_max == _MIRROR_MAX else folder.mirror_max,
@@ -176,12 +183,31 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
         stopped=flags["stopped"] is True,
         movable=flags["movable"] is True,
         **_options(table, path),
+        **_filters(table, path),
     )
+
+
+def _filters(table: Mapping[str, object], path: Path) -> dict[str, Any]:
+    """Return what a backup leaves out besides the patterns of `exclude`."""
+    files, tags = _texts(table.get("exclude_file", [])), _texts(table.get("exclude_if_present", []))
+    if files is None or not all(one.startswith(("/", "~/")) for one in files):
+        raise _error("exclude_file", path)
+    if tags is None or not all(map(is_tag, tags)):
+        raise _error("exclude_if_present", path)
+    try:
+        size = parse_size(str(table["exclude_larger_than"])) if "exclude_larger_than" in table else None
+    except UsageError:
+        raise _error("exclude_larger_than", path) from None
+    return {"exclude_file": files, "exclude_if_present": tags, "exclude_larger_than": size}
 
 
 def _options(table: Mapping[str, object], path: Path) -> dict[str, Any]:
     """Return how a folder is stored, and the commands around that."""
-    options = {name: table[name] for name in ("copies", "retain", "local_copy", "before", "after") if name in table}
+    options = {
+        name: table[name]
+        for name in ("copies", "retain", "local_copy", "before", "after", "stdin_from")
+        if name in table
+    }
     for name, value in options.items():
         if name == "copies":
             is_valid = type(value) is int and 0 <= value <= COPIES_MAX

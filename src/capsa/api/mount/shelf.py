@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from capsa.api.backup.choice import add_later_files, rank_backups
 from capsa.api.home.connection import HomeConnection
 from capsa.api.mount.stats import Scope
 from capsa.api.view.tree import Tree
@@ -19,23 +20,40 @@ class Shelf:
     """`scopes` has the folders, the oldest first, and `links` where each link leads; `names` is for the next shelf."""
 
     def __init__(
-        self, connection: HomeConnection, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
+        self,
+        connection: HomeConnection,
+        snapshots: Sequence[StoredSnapshot],
+        latest: Sequence[StoredSnapshot],
+        names: Mapping[str, str],
     ) -> None:
-        """Show these snapshots, the oldest first; some have their `names` already, by id."""
         self._connection = connection
         self.names = name_folders(snapshots, names)
         self.links = name_links(snapshots, self.names)
         self._shown = {self.names[one.id]: [one] for one in snapshots}
         self.scopes = {self.names[one.id]: Scope(one.id.encode(), one.created * 10**9) for one in snapshots}
         if snapshots:
-            newest = self._shown[LATEST] = select_snapshots(LATEST, snapshots, "", connection.clock.now())
+            newest = self._shown[LATEST] = select_snapshots(LATEST, latest, "", connection.clock.now())
             self.scopes[LATEST] = Scope(LATEST.encode(), newest[-1].created * 10**9)
         self._open: dict[str, Tree] = {}
+
+    @classmethod
+    async def of(
+        cls, connection: HomeConnection, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
+    ) -> Shelf:
+        """Show these snapshots, the oldest first; some have their `names` already, by id."""
+        latest = []
+        for prefix in dict.fromkeys(one.prefix for one in snapshots):
+            series = [one for one in snapshots if one.prefix == prefix]
+            latest.append(next(iter(await rank_backups(connection, series)), series[-1]))
+        return cls(connection, snapshots, latest, names)
 
     async def open(self, name: str) -> Tree:
         """Return what one of the `scopes` shows."""
         if (tree := self._open.get(name)) is None:
-            tree = Tree(await open_snapshots(self._connection.link, self._shown[name], self._connection.catalog.pages))
+            contents = await open_snapshots(self._connection.link, self._shown[name], self._connection.catalog.pages)
+            if name == LATEST:
+                contents, _ = await add_later_files(self._connection, contents, self._shown[name])
+            tree = Tree(contents)
             if len(self._open) >= _OPEN_MAX:
                 del self._open[next(iter(self._open))]
             self._open[name] = tree

@@ -212,7 +212,7 @@ class Volume:
                 if self._shelf is None:
                     link, contents = self._connection.link, self._contents
                     found = await read_snapshots(link, contents)
-                    self._shelf = Shelf(self._connection, found, self._names)
+                    self._shelf = await Shelf.of(self._connection, found, self._names)
                     self._names = self._shelf.names
                     if not contents.is_plain:
                         self._doubt()

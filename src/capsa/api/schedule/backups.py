@@ -51,6 +51,7 @@ from capsa.core.files.names import is_sound, last_part
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
 from capsa.core.schedule import FOLDERS_MAX
+from capsa.core.snapshots.runs import PINNED
 
 RESUME_LOCK: Final = "resume.lock"
 """Held while a folder is in `capsa.toml` and still counts as paused."""
@@ -110,7 +111,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     settled = {mark for record in records.values() for mark in record.settled}
     records[home.node] = settings_record(home.root, home.node, settings_or_defaults(home.root), now)
     await find_late_backups(connection, snapshots := await find_snapshots(connection))
-    snapshots = [one for one in snapshots if not one.name and is_sound(one.prefix)]
+    snapshots = [one for one in snapshots if one.name in ("", PINNED) and not one.imported and is_sound(one.prefix)]
     lost = await find_recorded(contents, roster.revoked_devices(home.owner) - records.keys())
     records |= {device: _guessed(device, snapshots) for device in devices - records.keys()}
     computers = _Computers(home, roster, records, snapshots, now, lost)

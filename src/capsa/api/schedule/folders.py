@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from datetime import datetime
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any, Final, Literal, TypedDict
 
 from msgspec.structs import replace
 
+from capsa.api.backup.history_import import import_folder
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.ownership import find_clash, taken
 from capsa.api.backup.run import BackupOrder, BackupSummary, back_up
@@ -18,7 +21,7 @@ from capsa.api.files.put import make_put_options
 from capsa.api.files.put_run import PutResult
 from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import absolute, find_place, portable, without_links
+from capsa.api.home.places import absolute, find_place, local, portable, without_links
 from capsa.api.home.schedule_settings import TABLE_NAMES, folder_table
 from capsa.api.home.settings import add_folder, change_folder, read_settings
 from capsa.api.keystore.unattended import check_unattended
@@ -29,27 +32,48 @@ from capsa.api.schedule.resume import dismiss_backup, resume_backup
 from capsa.api.schedule.run import check_first_run, run_of
 from capsa.api.schedule.status import read_records, write_records
 from capsa.api.snapshots.notes import is_taken, lock_of, snapshots_turn
-from capsa.client.files.disk_paths import part_of
+from capsa.client.files.disk_paths import part_of, status_of
+from capsa.client.puts.exclude_files import read_exclude_files
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.names import typed_new_key
-from capsa.core.schedule import DAY, LOCAL_COPY, FolderRule, history_of, parse_every, parse_time_of_day
+from capsa.core.schedule import DAY, LOCAL_COPY, FolderRule, history_of, is_tag, parse_every, parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
-from capsa.core.text.quantities import parse_duration
+from capsa.core.text.quantities import parse_duration, parse_size
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 
 USUAL_RULES: Final = KeepRules(daily=30, monthly=12, yearly=KEEP_ALL)
 """The snapshots that a new schedule keeps."""
-_AS_GIVEN: Final = ("copies", "retain", "one_file_system", "caches", "local_copy", "before", "after")
+_AS_GIVEN: Final = ("copies", "retain", "one_file_system", "caches", "local_copy", "before", "after", "stdin_from")
+_EXCLUSIONS: Final = ("exclude", "exclude_file", "exclude_if_present")
+_CONFLICTS: Final = {
+    "stdin_from": (*_EXCLUSIONS, "exclude_larger_than", "watch", "dry_run"),
+    "time": ("daily", "every", "watch", "keep", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
+}
+"""The options that cannot be given beside another one."""
 
 
 class BackupArguments(TypedDict, total=False):
     """How a folder is backed up. What is left out is as in its schedule, if it has one."""
 
     exclude: Sequence[str]
-    """Patterns as `.gitignore` has them."""
+    """Patterns as `.gitignore` has them. These and the next two add to a schedule's, unless a schedule is given."""
+    exclude_file: Sequence[str | os.PathLike[str]]
+    """Files with patterns as restic has them."""
+    exclude_if_present: Sequence[str]
+    """Of a folder that has a file of this name, store only that file; with `NAME:TEXT`, it must begin with the text."""
+    exclude_larger_than: int | str
+    """Leave out larger files: bytes, or a size such as `2GB`."""
+    reread: bool
+    """Read all files, also those whose size and times are unchanged."""
+    verbose: bool
+    """Name the new, changed and gone files in the summary's `changes`."""
+    stdin_from: str
+    """Back up the output of this shell command, as a file with the name that is given in place of a folder."""
+    time: str | datetime
+    """Import the folder as it is as a snapshot of this earlier time. No current file changes."""
     copies: int
     retain: str
     """For how long nothing of it can be removed, such as `30d`."""
@@ -94,43 +118,81 @@ async def backup(
     is waited for.
     """
     check_keywords(options, BackupArguments.__annotations__)
+    _check_conflicts(options)
     root, dry_run, began = connection.home.root, options.get("dry_run", False), connection.clock.now()
     path, key, kept = _find(root, os.fspath(folder), key)
     is_scheduled = any(options.get(name) for name in ("daily", "every", "watch"))
-    rule = _revised(kept, path, key, options, began, is_scheduled=is_scheduled)
-    if not rule.before and (is_scheduled or not rule.after):
+    rule = _revised(None if "time" in options else kept, path, key, options, began, is_scheduled=is_scheduled)
+    flags: dict[str, Any] = {name: options.get(name, False) for name in ("meant", "dry_run", "reread", "verbose")}
+    order = BackupOrder(rule, report=report, progress=progress, begin=begin, **flags)
+    if "time" in options:
+        return await import_folder(connection, order, _past_time(options["time"], began))
+    if not rule.before and not rule.stdin_from and (is_scheduled or not rule.after):
         check_folder(rule.folder)
-    is_moved = kept is not None and kept.folder != rule.folder
+    is_moved = kept is not None and _source_of(kept) != _source_of(rule)
     if kept and not is_moved and not is_scheduled and not history_of(kept, read_records(root).folders, began).kept:
         await check_first_run(connection, kept)
     if (kept is None or is_moved) and not options.get("adopt"):
-        if kept and is_folder(kept.folder):
-            raise taken(key, f"the backup of {kept.folder}", path.parent.name)
-        if clash := await find_clash(connection, rule.folder, key):
-            raise clash
+        await _check_key_is_free(connection, rule, kept)
     if is_scheduled and not dry_run:
         await save_schedule(connection, rule, is_new=kept is None)
     elif kept and (is_moved or not kept.movable) and not dry_run:
-        place = {"folder": os.fsdecode(portable(rule.folder)), "key": key} if is_moved else {}
+        place = (
+            {"folder": os.fsdecode(portable(rule.folder)), "key": key, "stdin_from": rule.stdin_from or None}
+            if is_moved
+            else {}
+        )
         await _change(connection, key, {**place, "movable": True})
     if rule.forget is None and kept:
         rule = replace(rule, forget=read_settings(root).forget)
-    order = BackupOrder(
-        rule, meant=options.get("meant", False), dry_run=dry_run, report=report, progress=progress, begin=begin
-    )
     if is_taken(root, lock_of(key)) and not dry_run:
         on_busy(key)
-    done = await back_up(connection, order)
+    done = await back_up(connection, replace(order, rule=rule))
+    if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
+        done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if order.meant and not dry_run:
         await confirm_changes(connection, key, pins=False)  # an earlier change may not have been meant
     done.schedule = describe_schedule(FolderRecord.of(rule)) if is_scheduled else ""
-    if (kept or is_scheduled) and not dry_run:  # the node need not do the same again
+    is_as_scheduled = is_scheduled or is_moved or (kept and kept.folder == rule.folder)
+    if is_as_scheduled and not dry_run:  # the node need not do the same again
         records = read_records(root)
         history = run_of(done).after(history_of(rule, records.folders, began), began)
         write_records(root, replace(records, folders={**records.folders, key: history}))
     if not dry_run:
         await _tell_others(connection)  # as each scheduled run does: the stored settings may be lost
     return done
+
+
+def _check_conflicts(options: BackupArguments) -> None:
+    for name, others in _CONFLICTS.items():
+        for other in filter(options.get, others if name in options else ()):
+            raise UsageError(f"--{name} cannot be combined with --{other}.".replace("_", "-"), "Leave out one of them.")
+
+
+def _source_of(rule: FolderRule) -> str:
+    """Return the path that is backed up; nothing for the output of a command, wherever that runs."""
+    return "" if rule.stdin_from else rule.folder
+
+
+async def _check_key_is_free(connection: HomeConnection, rule: FolderRule, kept: FolderRule | None) -> None:
+    """Raise `RefusedError` if a key belongs to another source, such as that of its schedule."""
+    if kept and (kept.stdin_from or status_of(kept.folder)):
+        raise taken(rule.key, f"the backup of {_source_of(kept) or 'a command'}", Path(rule.folder).parent.name)
+    if clash := await find_clash(connection, _source_of(rule), rule.key):
+        raise clash
+
+
+def _past_time(time: str | datetime, now: float) -> int:
+    """Return the Unix time at which a given day, minute or second begins; `UsageError` unless it has passed."""
+    try:
+        seconds = (time if isinstance(time, datetime) else datetime.fromisoformat(time.strip())).timestamp()
+    except (ValueError, OverflowError):
+        raise UsageError(
+            f"--time {time!r} is not a time.", "Write it like 2024-03-01 or '2024-03-01 22:08:41'."
+        ) from None
+    if not 0 <= seconds <= now:
+        raise UsageError(f"--time {time} is not between 1970 and now.", "Give the time of the state that you import.")
+    return int(seconds)
 
 
 def kept_rules(root: Path) -> tuple[FolderRule, ...]:
@@ -186,11 +248,12 @@ def _revised(
     """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
     given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
     rule = kept or new_rule(path, key)
+    given = {"stdin_from": rule.stdin_from if rule.folder == str(path) else ""} | given
+    for name, values in _exclusions(path, options).items():
+        given[name] = (*(one for one in getattr(rule, name) if not is_scheduled and one not in values), *values)
+    if "exclude_larger_than" in options:
+        given["exclude_larger_than"] = parse_size(str(options["exclude_larger_than"]))
     rule = replace(rule, folder=str(path), forget=options.get("keep") or rule.forget, **given)
-    if "exclude" in options:  # paths are meant from here, and the node runs elsewhere
-        patterns = [options["exclude"]] if isinstance(options["exclude"], str) else options["exclude"]
-        folder = os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)
-        rule = replace(rule, exclude=tuple(Exclusions(patterns, [folder]).as_meant(folder)))
     make_put_options(now, {"retain": rule.retain or None, "copies": rule.copies or 0})
     if rule.local_copy not in LOCAL_COPY:
         raise UsageError(f"{rule.local_copy!r} does not say whether to keep a local copy.", "Give auto, yes or no.")
@@ -198,6 +261,10 @@ def _revised(
         return rule
     if "daily" in options and "every" in options:
         raise UsageError("--daily and --every both say when.", "Leave out one of them.")
+    if options.get("watch") and (rule.stdin_from or path.is_file()):
+        raise UsageError("--watch is for folders.", "Give --every for a single file.")
+    if not rule.before:  # a schedule that cannot run is not saved
+        _check_exclude_files(rule)
     if rule.retain:
         parse_duration(rule.retain)  # a day would pass
     at = parse_time_of_day(options["daily"]) if "daily" in options else None
@@ -206,11 +273,35 @@ def _revised(
     return replace(rule, at=at, every=every, watch=options.get("watch", False), forget=forget, stopped=False)
 
 
+def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the given exclusions so that they mean the same to the node, which runs in another folder."""
+    found = {
+        name: [*map(os.fsdecode, [value] if isinstance(value, str | os.PathLike) else value)]
+        for name, value in options.items()
+        if name in _EXCLUSIONS
+    }
+    if "exclude" in found:
+        folder = os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)
+        found["exclude"] = Exclusions(found["exclude"], [folder]).as_meant(folder)
+    if "exclude_file" in found:
+        found["exclude_file"] = [os.fsdecode(portable(str(local(one)))) for one in found["exclude_file"]]
+    for tag in filterfalse(is_tag, found.get("exclude_if_present", ())):
+        raise UsageError(f"--exclude-if-present {tag!r} is not the name of a file.", "Write it like .nobackup.")
+    return found
+
+
+def _check_exclude_files(rule: FolderRule) -> None:
+    paths = [local(one) for one in rule.exclude_file]
+    for path in filterfalse(Path.is_file, paths):
+        raise UsageError(f"The exclude file {path} is not a regular file.", "A schedule reads it again for each run.")
+    read_exclude_files([*map(str, paths)], rule.folder, lambda warning: None)
+
+
 async def save_schedule(connection: HomeConnection, rule: FolderRule, *, is_new: bool) -> None:
     """Have the node back up a folder by these settings; `NoWayError` if it would find the keys locked."""
     await check_unattended(connection)
     record = FolderRecord.of(rule, os.fsdecode(portable(rule.folder)))
-    more = {"before": rule.before, "after": rule.after, "movable": True}
+    more = {"before": rule.before, "after": rule.after, "stdin_from": rule.stdin_from, "movable": True}
     if not is_new:
         await _change(connection, rule.key, dict.fromkeys(TABLE_NAMES) | folder_table(record, more))
         return

@@ -14,11 +14,24 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.backup.choice import NAMED_MAX, Later, describe_unasked, find_later, find_unasked, last_whole
+from capsa.api.backup.choice import (
+    NAMED_MAX,
+    Later,
+    add_later_files,
+    describe_flaws,
+    describe_readable,
+    describe_unasked,
+    find_later,
+    find_readable,
+    find_unasked,
+    last_whole,
+    rank_backups,
+)
+from capsa.api.backup.restore_tally import UNREADABLE
 from capsa.api.backup.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import without_links
+from capsa.api.home.places import doubt_about, local, without_links
 from capsa.api.home.schedule_settings import forget_table
 from capsa.api.home.settings import add_folder
 from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
@@ -31,15 +44,22 @@ from capsa.api.schedule.backups import (
 )
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
+from capsa.api.snapshots.listing import Snapshot
 from capsa.api.snapshots.notes import snapshots_turn
+from capsa.api.snapshots.restores import (
+    UnfinishedRestore,
+    note_begun,
+    note_finished,
+    read_unfinished,
+)
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
-from capsa.client.files.disk_paths import name_of
-from capsa.client.gets.restore import selected
+from capsa.client.gets.restore import Order, selected
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
+from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED, Selection
@@ -48,7 +68,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
-from capsa.errors import NotFoundError, RefusedError, UsageError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.runtime import Lane
 
 INTERRUPTED: Final = "interrupted"
@@ -74,7 +94,7 @@ async def restore_backup(
     """
     visits = HolderVisits(connection, key, wait=wait, on_wait=on_wait, on_prefetch=on_prefetch)
     await (visits.spool_beside(Path(folder)) if folder else visits.spool_in(connection.home.root))
-    contents, done = await visits.plan(partial(_plan_restore, connection, key, folder))
+    backup, record, contents, done = await visits.plan(partial(_plan_restore, connection, key, folder))
     key, place = done.key, Path(done.folder)
 
     def count(size: int, files: int = 0) -> None:
@@ -85,6 +105,7 @@ async def restore_backup(
     if not done.files_total:
         return done
     real, shown = without_links(place), with_fields(connection, view=contents)
+    unreadable: list[str] = []
 
     async def write_round() -> None:
         nonlocal done
@@ -101,6 +122,7 @@ async def restore_backup(
         async with aclosing(results):
             async for result in results:
                 if isinstance(result, FailedFile):
+                    unreadable.extend([result.key] if isinstance(result.error, UNREADABLE) else ())
                     named = (
                         (f"{result.key} is not restored: {result.error.message}",) if done.failed < NAMED_MAX else ()
                     )
@@ -108,18 +130,23 @@ async def restore_backup(
                 count(0, not isinstance(result, FailedFile) and result.is_counted)
 
     await visits.spool_beside(real)
+    note_begun(connection.home.root, record)
     await visits.write(contents, key, write_round)
+    note_finished(connection.home.root, record)  # the backup stays paused while files are missing
+    if unreadable and (readable := await find_readable(connection, key, backup.snapshots, unreadable)):
+        done = replace(done, notes=(*done.notes, describe_readable(key, Snapshot.of(readable))))
     return done
 
 
 async def _plan_restore(
     connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None
-) -> tuple[tuple[Contents, Restoration], Choice]:
+) -> tuple[tuple[FoundBackup, UnfinishedRestore, Contents, Restoration], Choice]:
     """Return the files of a paused folder that are to be restored, and their totals."""
     backup = (await _find(connection, key, "paused"))[0]
     key, place = backup.shown.key, _place(backup, folder)
     snapshot, later = await _choose(connection, backup)
-    contents = await _contents(connection, snapshot)
+    contents = await _contents(connection, backup, snapshot)
+    record = UnfinishedRestore(key, os.fsencode(without_links(place)), snapshot.id if snapshot else "", in_place=True)
     done = Restoration(key, str(place), moment_if(snapshot.created if snapshot else 0))
     files = size = 0
     async for version in selected(contents, Selection(key)):
@@ -128,7 +155,9 @@ async def _plan_restore(
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
-    return (contents, done), Choice.FALLBACK if snapshot and snapshot is not backup.snapshots[0] else Choice.NEWEST
+    return (backup, record, contents, done), Choice.FALLBACK if snapshot and snapshot is not backup.snapshots[
+        0
+    ] else Choice.NEWEST
 
 
 async def resume_backup(
@@ -144,7 +173,9 @@ async def resume_backup(
     backup, root = found[0], connection.home.root
     key, place = backup.shown.key, _place(backup, folder)
     snapshot, later = await _choose(connection, backup)
-    whole = await _contents(connection, snapshot)
+    if backup.folder.is_output:
+        raise RefusedError(f"{backup.shown.sentence}.", "Commands are not stored in the network.")
+    whole = await _contents(connection, backup, snapshot)
     if not anyway:
         awaited = [gap for gap in connection.link.gaps.since(mark) if gap.revoked]
         if not awaited and (device := NodeId(backup.record.device)) in (await connection.contents()).awaited:
@@ -152,9 +183,15 @@ async def resume_backup(
         if awaited:
             raise incomplete(awaited, f"{key} is not resumed")
         await _check_restored(connection, whole, key, place, () if snapshot else later.lost)
-    rule, rules = replace(backup.folder, folder=str(place)), KeepRules(*backup.record.forget)
+    # The lines of an exclude file are stored with each snapshot, and a thief may have named a file with secrets.
+    dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
+    files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
+    rule, rules = replace(backup.folder, folder=str(place), exclude_file=files), KeepRules(*backup.record.forget)
     add_folder(root, rule, rules, dry_run=True)
     notes = await _drop_lost(connection, later)
+    notes += [
+        f"The exclude file {one} is not used: give it to 'capsa backup' with the schedule again." for one in dropped
+    ]
     if later.readable and (snapshot or anyway):
         await make_snapshot(connection, key, INTERRUPTED)
         notes.append(
@@ -166,6 +203,9 @@ async def resume_backup(
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
         used = add_folder(root, rule, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found)
+    for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
+        if begun.affects(key, str(place)):
+            note_finished(root, begun)
     if continued := snapshot or next(iter(backup.snapshots), None):
         note_continued_from(root, continued)
     if rules:
@@ -191,7 +231,7 @@ async def _find(connection: HomeConnection, key: str, *states: str) -> list[Foun
     keys = spellings(key.removesuffix(SEPARATOR))
     named = [one for one in (await find_backups(connection))[1] if one.shown.key in keys]
     if found := [one for one in named if one.shown.state in states]:
-        return found
+        return [replace(one, snapshots=await rank_backups(connection, one.snapshots)) for one in found]
     if not named:
         raise NotFoundError(f"No backup called {key} is paused.", "'capsa resume' lists them.")
     if any(one.shown.state == "here" for one in named):
@@ -208,6 +248,10 @@ async def _settle(connection: HomeConnection, found: Sequence[FoundBackup]) -> N
     await list_backups(connection)  # for `status` with locked keys
 
 
+def _may_read(file: Path, folder: Path, root: Path) -> bool:
+    return without_links(file).is_relative_to(without_links(folder)) or not doubt_about(file, root)
+
+
 def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
     if folder is None and backup.shown.refusal:
         raise RefusedError(backup.shown.refusal)
@@ -217,8 +261,10 @@ def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
     return place
 
 
-async def _contents(connection: HomeConnection, snapshot: StoredSnapshot | None) -> Contents:
-    """Return what a snapshot shows; without one, what is stored now."""
+async def _contents(connection: HomeConnection, backup: FoundBackup, snapshot: StoredSnapshot | None) -> Contents:
+    """Return what a snapshot shows; without one, the folder as it was last stored."""
+    if snapshot is None and backup.folder.watch and (last := backup.snapshots[:1]) and last[0].run:
+        return (await add_later_files(connection, open_snapshot(connection.link, last[0]), last))[0]
     return open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
 
 
@@ -227,7 +273,11 @@ async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[Stor
 
     Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
     """
-    snapshot = await last_whole(connection, backup.snapshots)
+    begun = {
+        one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == backup.shown.key
+    }
+    snapshot = next((one for one in backup.snapshots if one.id in begun), None)
+    snapshot = snapshot or await last_whole(connection, backup.snapshots)
     before = open_snapshot(connection.link, snapshot) if snapshot else None
     later = await find_later(connection, backup.shown.key, before, await connection.contents())
     is_finished = (backup.folder.watch or not backup.record.written) and not later.lost
@@ -240,6 +290,8 @@ def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: L
         yield f"{computer} never finished a backup of {key}: files may be missing."
         return
     newest = show_moment(backup.snapshots[0].created)
+    if run := (snapshot or backup.snapshots[0]).run:
+        yield from describe_flaws(run.unread, run.changing)
     if snapshot is None:
         yield (
             f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. Files that were"
@@ -278,13 +330,16 @@ async def _check_restored(
     """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
     real, count, first = without_links(place), 0, ""
 
-    def lacking(versions: Sequence[VersionEntry]) -> list[str]:
-        paths = (real.joinpath(*map(name_of, one.key[len(key) :].split(SEPARATOR))) for one in versions)
-        return [one.key for one, path in zip(versions, paths, strict=True) if one.key not in lost and _lacks(path, one)]
+    order = Order(Selection(key), real.parent, False, lambda _: None, name=real.name)
 
-    async for some in abatched(selected(contents, Selection(key)), LIST_MAX):
+    def lacking(versions: Sequence[VersionEntry]) -> list[str]:
+        return [one.key for one in versions if one.key not in lost and _lacks(order, one)]
+
+    async for some in abatched(order.versions(contents), LIST_MAX):
         keys = await connection.workers.run(Lane.SEAL, lacking, some)
         count, first = count + len(keys), first or next(iter(keys), "")
+    if not count and any(one.path == real for one in read_unfinished(connection.home.root)):
+        count, first = 1, key  # the folders do not have their permissions yet
     if count:
         raise RefusedError(
             f"{place} lacks {count_of(count, 'file')} of its backup, such as {first}.",
@@ -292,12 +347,13 @@ async def _check_restored(
         )
 
 
-def _lacks(path: Path, version: VersionEntry) -> bool:
+def _lacks(order: Order, version: VersionEntry) -> bool:
     """Whether a file is missing, emptied or older than the stored one; one that was changed since is not."""
-    with suppress(OSError):
-        found = path.lstat()
+    with suppress(OSError, CapsaError):
+        found = (order.target / str(order.place(version))).lstat()
         if version.kind is Kind.FOLDER:
-            return stat.S_IMODE(found.st_mode) == UNFINISHED
+            stored = read_attributes(version)
+            return stat.S_IMODE(found.st_mode) == UNFINISHED != (stored and stored.mode)  # left by `get -r`
         is_older = found.st_mtime_ns < version.mtime_ns - _COARSE_NS
         return version.kind is Kind.FILE and (is_older or found.st_size == 0 < version.size)
     return not version.is_folder_metadata  # its files are counted

@@ -6,6 +6,7 @@ A node must answer while a disk that hangs is looked at, and is to be as small a
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import select
 import sys
@@ -38,6 +39,7 @@ from capsa.errors import (
 )
 from capsa.runtime import loop_time
 
+_log = logging.getLogger(__name__)
 _NICENESS: Final = 10
 _KEYS_LOOKED_AT: Final = 100
 _LOOK_S: Final = 60.0
@@ -52,7 +54,7 @@ _WORK_S: Final = 0.25
 async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
     """Store what is new in a folder; given only the path of a home, store its settings, or its `thumbnails`."""
     try:
-        if isinstance(order, RunOrder) and not (order.rule.before or order.rule.after):
+        if isinstance(order, RunOrder) and not (order.rule.before or order.rule.after or order.rule.stdin_from):
             check_folder(order.rule.folder, order.history.files)
         async with watch_node(Path(order if isinstance(order, str) else order.home)) as locked, renewing(locked):
             connection = replace(locked, opened=await open_unattended(locked))
@@ -88,8 +90,11 @@ async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
         await check_first_run(connection, order.rule)
     rule = msgspec.structs.replace(order.rule, forget=order.rule.forget or order.forget)
     how = BackupOrder(rule, False, order.snapshot, order.quiet_s, history.files, on_wait=_show_life)
-    done = run_of(await back_up(connection, how))
-    if order.snapshot:
+    summary = await back_up(connection, how)
+    for warning in summary.warnings if summary.snapshot else ():
+        _log.warning("%s", warning)
+    done = run_of(summary)
+    if order.snapshot or done.snapshot:
         return done
     return msgspec.structs.replace(done, changed=done.changed or history.changed, kept_back=history.kept_back)
 
@@ -99,7 +104,6 @@ def run_of(done: BackupSummary) -> Run:
     return Run(
         done.files,
         done.failed,
-        done.busy,
         failure=as_note(done.failure),
         snapshot=done.snapshot is not None,
         changed=done.snapshot is None and done.stored > 0,

@@ -25,6 +25,7 @@ from capsa.api.schedule.status import KeptRecords, is_requested, read_records, t
 from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.core.schedule import (
     LOOK_THROUGH_S,
+    QUIET_S,
     FolderHistory,
     FolderRule,
     Pace,
@@ -52,7 +53,7 @@ _STALLED: Final = "storing it made no progress; check its disk"
 _log = logging.getLogger(__name__)
 
 KeepFolder: TypeAlias = Callable[[FolderRule, FolderHistory, float], Awaitable[Run]]
-"""Stores what is new in a folder, but no file that changed within the last so many seconds."""
+"""Stores what is new in a folder; the number is `RunOrder.quiet_s`."""
 
 
 class Scheduler:
@@ -170,11 +171,11 @@ class Scheduler:
         await self._remember(rule.key, begun)
         self.running.add(rule.key)
         try:
-            done = await self._keep(rule, history, 0.0 if take_request(self._root, rule.key) else pace.quiet_s(began))
+            done = await self._keep(rule, history, 0.0 if take_request(self._root, rule.key) else QUIET_S)
         finally:
             self.running.discard(rule.key)
         pace, now = self._paces[rule.key], loop.time()
-        self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began, now, busy=done.busy > 0)
+        self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began, now, busy=False)
         await self._remember(rule.key, done.after(begun, at))
         if done.problem and done.problem != history.problem:
             _log.warning("%s is not kept: %s", rule.folder, done.problem)

@@ -15,7 +15,7 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.api.snapshots.restores import read_waiting
+from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.copies.replication import glance_at_summary, wait_for_census
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
@@ -82,11 +82,19 @@ async def forget_snapshots(
     chosen = _choose(choice, own, now)
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = [KeptSnapshot(one, ()) for one in chosen]
     if keep is not None:
-        judge = partial(apply_rules, keep, chosen, now, computer=computer, run_order=partial(_run_order, computer))
+        judge = partial(
+            apply_rules,
+            keep,
+            chosen,
+            now,
+            computer=computer,
+            run_order=partial(_run_order, computer),
+            run_of=lambda one: one.run,
+        )
         judged = judge()
         if not all(one.reasons for one in judged):
             judged = judge(copies=await _estimate_copies(connection, chosen))
-        spared = {one.snapshot: "being restored" for one in read_waiting(connection.home.root, now).values()}
+        spared = {one.snapshot: "being restored" for one in read_unfinished(connection.home.root)}
         spared |= {one.id: "never restored" for one in await find_late_backups(connection, found)}
         judged = [
             replace(one, reasons=one.reasons or (spared[one.snapshot.id],)) if one.snapshot.id in spared else one

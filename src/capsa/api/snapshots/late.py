@@ -53,7 +53,7 @@ async def find_late_backups(connection: HomeConnection, snapshots: Sequence[Stor
     root, here = connection.home.root, connection.home.node
     if not (predecessors := (await connection.roster()).predecessors(here)):
         return []
-    runs = newest_first(one for one in snapshots if one.run)
+    runs = newest_first(one for one in snapshots if one.run and not one.imported)
     inherited = {one.prefix: one for one in reversed(runs) if one.maker in predecessors}
     before, late = _read(root), list[StoredSnapshot]()
     folders = {name: _Folder(folder.lamport) for name, folder in before.items()}

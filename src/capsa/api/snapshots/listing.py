@@ -45,6 +45,10 @@ class Snapshot(Struct, frozen=True):
     unread: tuple[str, ...] = ()
     damaged: bool = False
     unreadable: bool = False
+    changing: tuple[str, ...] = ()
+    """The files that changed while they were read: their stored content may be inconsistent."""
+    imported: bool = False
+    """Whether it was made with `time`, from an older state of the folder."""
 
     @property
     def complete(self) -> bool:
@@ -73,6 +77,8 @@ class Snapshot(Struct, frozen=True):
             found.run.unread if found.run else (),
             damaged=isinstance(found, UnreadableSnapshot) and found.lost,
             unreadable=isinstance(found, UnreadableSnapshot),
+            changing=found.run.changing if found.run else (),
+            imported=found.imported,
         )
 
 
@@ -110,7 +116,7 @@ async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> 
         if summary.suspects_loss or summary.searching or any(one.record.lacking for one in found):
             damaged = {one.id for one in (await grade_snapshots(link, await connection.contents(), found)).damaged}
     listed = (replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found)
-    return sorted(listed, key=lambda one: one.created)
+    return sorted(listed, key=lambda one: (not one.imported, one.created))
 
 
 async def check_snapshot(connection: HomeConnection, made: Snapshot) -> Snapshot:

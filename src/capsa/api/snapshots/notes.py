@@ -8,14 +8,17 @@ import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
+import msgspec
 from blake3 import blake3
 
 from capsa.api.home.running_node import RETRY_SECONDS
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.errors import DiskError, from_os_error
 from capsa.stores.ownership import make_folder, write_file
+
+T = TypeVar("T")
 
 _FOLDER: Final = "snapshots"
 _RECONCILED: Final = "reconciled"
@@ -32,6 +35,18 @@ class HomeNotes:
             return (self._folder / name).read_bytes()
         except OSError:
             return b""
+
+    def read_all(self, prefix: str, kind: type[T]) -> list[T]:
+        """Return the notes in MessagePack whose names begin with a prefix, without damaged ones."""
+        found = []
+        for path in sorted(self._folder.glob(f"{prefix}*")):
+            with suppress(ValueError, msgspec.DecodeError):
+                found += [] if path.suffix else [msgspec.msgpack.decode(self.read(path.name), type=kind)]
+        return found
+
+    def remove(self, name: str) -> None:
+        with suppress(OSError):
+            (self._folder / name).unlink()
 
     def write_durably(self, name: str, data: bytes) -> None:
         """Write a note that protects data, so that it survives power loss. Raises `CapsaError` if the disk refuses."""

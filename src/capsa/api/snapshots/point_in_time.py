@@ -24,7 +24,7 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences, content_of
-from capsa.core.snapshots.selector import means_now, select_snapshots, shows
+from capsa.core.snapshots.selector import means_latest, means_now, select_snapshots
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
 
@@ -68,10 +68,14 @@ async def look_back(
         return connection
     when = at.id if isinstance(at, Snapshot) else at.astimezone().isoformat() if isinstance(at, datetime) else at
     key = usual(prefix_spellings(key) if isinstance(key, str) else key)
-    found = select_snapshots(when, await find_snapshots(connection), key, connection.clock.now())
+    snapshots = await find_snapshots(connection)
+    if means_latest(when):  # an imported snapshot comes before all real runs, whatever its date is
+        real = {one.prefix for one in snapshots if not one.imported}
+        snapshots = [one for one in snapshots if not (one.imported and one.prefix in real)]
+    found = select_snapshots(when, snapshots, key, connection.clock.now())
     contents = await open_snapshots(connection.link, found)
     on_found([Snapshot.of(one) for one in found])
-    covered = () if any(shows(one, key) for one in found) else tuple(sorted(one.prefix for one in found))
+    covered = tuple(sorted(one.prefix for one in found)) if all(one.prefix for one in found) else ()
     return replace(connection, view=contents, covered=covered)
 
 

@@ -1,50 +1,95 @@
-"""Remember the restores that wait for holders. That may take days, in which backups and keep rules go on."""
+"""Remember the restores that have begun and not finished: they were interrupted, or wait for holders.
+
+Until one is finished or dismissed, a repeat continues with its snapshot, keep rules spare that snapshot, and backups of
+the folder do not take the missing files for deleted.
+"""
 
 from __future__ import annotations
 
 import os
 from contextlib import suppress
 from pathlib import Path
+from shlex import quote
 from typing import Final
 
 import msgspec
 from blake3 import blake3
 from msgspec import Struct
-from msgspec.structs import replace
 
+from capsa.api.home.places import without_links
 from capsa.api.snapshots.notes import HomeNotes
+from capsa.core.files.names import lies_in, overlap
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.errors import CapsaError
 
-_NOTE: Final = "waiting restores"
-_LASTS_SECONDS: Final = 30 * 86400
-"""After so long without another try, a restore counts as given up."""
+_PREFIX: Final = "restore-"
 
 
-class WaitingRestore(Struct, frozen=True, array_like=True):
-    """A restore of the `snapshot` with an id, which began at the catalog's time `lamport`; `tried` is a Unix time."""
+class UnfinishedRestore(Struct, frozen=True, array_like=True):
+    """A restore of a `key`."""
 
+    key: str
+    target: bytes
+    """The path that the key is restored to, without links."""
     snapshot: str
-    lamport: int
-    tried: float
+    """The id of its snapshot; empty if it has none."""
+    in_place: bool
+    with_later: bool = False
+    """Whether it includes what a watched folder stored after the snapshot."""
+    patterns: str = ""
+    """Stands for its `include` and `exclude` patterns; empty without any."""
+
+    @property
+    def path(self) -> Path:
+        return Path(os.fsdecode(self.target))
+
+    def affects(self, key: str, folder: str) -> bool:
+        """Whether it writes files that the backup of a folder under this key expects."""
+        return overlap(self.key, key) and overlap(str(self.path), str(without_links(Path(folder))).rstrip("/"))
 
 
-def read_waiting(root: Path, now: float) -> dict[str, WaitingRestore]:
-    """Return the waiting restores of a home, by their `restore_name`."""
-    with suppress(msgspec.DecodeError):
-        found = msgspec.msgpack.decode(HomeNotes(root).read(_NOTE), type=dict[str, WaitingRestore])
-        return {name: one for name, one in found.items() if now - one.tried < _LASTS_SECONDS}
-    return {}
+def read_unfinished(root: Path) -> list[UnfinishedRestore]:
+    """Return the unfinished restores. One into another place than the original ends when that place is deleted."""
+    found = HomeNotes(root).read_all(_PREFIX, UnfinishedRestore)
+    return [one for one in found if one.in_place or os.path.lexists(one.target)]
 
 
-def note_waiting(root: Path, name: str, restore: WaitingRestore | None, now: float) -> None:
-    """Note that a restore waits, or with None that it has ended. A repeat keeps the time at which it began."""
-    found = read_waiting(root, now)
-    earlier = found.pop(name, None)
-    if restore is not None:
-        found[name] = replace(restore, lamport=(earlier or restore).lamport)
-    if earlier or restore:
-        HomeNotes(root).write(_NOTE, msgspec.msgpack.encode(found))
+def note_begun(root: Path, restore: UnfinishedRestore) -> None:
+    """Note a restore before it writes, in place of an earlier one of the same files to the same path."""
+    with suppress(CapsaError):  # a full data directory must not keep the owner from the files
+        HomeNotes(root).write_durably(_name_of(restore), msgspec.msgpack.encode(restore))
 
 
-def restore_name(key: str, path: Path) -> str:
-    """Return what tells one restore from others, without revealing its key or path."""
-    return blake3(key.encode() + b"\0" + os.fsencode(path.absolute())).hexdigest()[:32]
+def note_finished(root: Path, restore: UnfinishedRestore) -> None:
+    """Forget a restore, and those whose work it has done."""
+    notes = HomeNotes(root)
+    notes.remove(_name_of(restore))
+    for one in () if restore.patterns else read_unfinished(root):
+        if lies_in(one.key, restore.key) and one.path.is_relative_to(restore.path):
+            notes.remove(_name_of(one))
+
+
+def dismiss_unfinished(root: Path, key: str) -> list[UnfinishedRestore]:
+    """Forget the restores of a key and of all in it, and return them. What they have written stays."""
+    notes = HomeNotes(root)
+    dismissed = [one for one in notes.read_all(_PREFIX, UnfinishedRestore) if lies_in(one.key, key)]
+    for one in dismissed:
+        notes.remove(_name_of(one))
+    return dismissed
+
+
+def check_restores(root: Path) -> list[Finding]:
+    """Return a finding for each unfinished restore. That takes no keys."""
+    return [
+        Finding(
+            "restore",
+            Level.WARNING,
+            f"The restore of {one.key} to {one.target.decode(errors='backslashreplace')} is not finished.",
+            f"If it is not running, repeat it to continue, or give it up: capsa restore {quote(one.key)} --dismiss",
+        )
+        for one in read_unfinished(root)
+    ]
+
+
+def _name_of(restore: UnfinishedRestore) -> str:
+    return _PREFIX + blake3(ascii((restore.key, restore.target, restore.patterns)).encode()).hexdigest(16)

@@ -76,7 +76,7 @@ class Contents:
         self._link = link
         self._pages = {} if pages is None else pages
         self._lasting = lasting
-        self._made = made or {}
+        self.made = made or {}
         self._row: Inner | None = None
         """The parent of the leaves that were used last."""
         self._in_a_row: BlockId | None = None
@@ -100,7 +100,7 @@ class Contents:
             return self._link.gaps.pruned[ref.id]
         page = self._pages.get(ref.id) if self._lasting is None else self._lasting.get(ref.id)
         if page is None:
-            page = self._opened(open_page(ref, self._made.get(ref.id) or await self._read(ref.id)))
+            page = self._opened(open_page(ref, self.made.get(ref.id) or await self._read(ref.id)))
             self._remember(ref.id, page)
         if isinstance(page, Inner) and page.height == 1:
             self._row = page

@@ -21,15 +21,25 @@ def name_of(part: str) -> str:
     return part if part.isascii() else os.fsdecode(unspell(part))
 
 
+def open_unnoticed(path: str | os.PathLike[str], flags: int, *, dir_fd: int | None = None) -> int:
+    """Open for reading without changing the access time, where the system permits: on Linux, the owner and root may."""
+    try:
+        return os.open(path, flags | getattr(os, "O_NOATIME", 0), dir_fd=dir_fd)
+    except OSError as error:
+        if error.errno != errno.EPERM:
+            raise
+    return os.open(path, flags, dir_fd=dir_fd)
+
+
 def hint_on_name(error: OSError) -> str:
     """Return a hint if a file system refuses a name: vfat takes no line breaks, APFS only UTF-8."""
     refused = error.errno in {errno.EILSEQ, errno.EINVAL}
     return "This file system may not allow such a name. Choose another place with -o." if refused else ""
 
 
-def status_of(path: str | os.PathLike[str]) -> os.stat_result | None:
+def status_of(path: str | os.PathLike[str], *, follow: bool = True) -> os.stat_result | None:
     """Return what a path leads to; None if that is unknown: reading it will say why."""
     try:
-        return os.stat(path)  # noqa: PTH116 - an empty Path is the current folder
+        return os.stat(path, follow_symlinks=follow)  # noqa: PTH116 - an empty Path is the current folder
     except OSError:
         return None

@@ -70,8 +70,11 @@ class Outfit(Struct):
             self._set_attributes(target, self.attributes, self.rules)
         elif permissions:
             _set_mode(target, self.mode & MODE_MAX)
-        with suppress(PermissionError):  # it may be another user's
+        try:
             os.utime(target, ns=(self.mtime_ns, self.mtime_ns), follow_symlinks=isinstance(target, int))
+        except PermissionError:  # it is another user's
+            if _status(target).st_mtime_ns != self.mtime_ns:
+                self.lacking.append("modification time")
 
     def _set_attributes(self, target: Target, stored: Attributes, rules: AttributeRules) -> None:
         """Set the owner first, which ends setuid and capabilities; and the mode last, which an ACL changes."""

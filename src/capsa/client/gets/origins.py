@@ -43,13 +43,14 @@ class RestoredOrigins:
 
         What is known of other places stays, so that a restore into another folder does not disturb a backup.
         """
-        wanted = (one.key async for one in selected(self._current, self._order.selection) if self._counts(one))
+        versions = selected(self._current, self._order.selection)
+        wanted = (one.key async for one in versions if self._counts(one) and self._order.wanted(one))
         with suppress(CapsaError):
             async for keys in abatched(wanted, LIST_MAX):
                 files: list[tuple[VersionEntry, Path]] = []
-                for key, view in (await self._current.look_up_all(keys)).items():
+                for view in (await self._current.look_up_all(keys)).values():
                     with suppress(CapsaError):  # a name that cannot be restored
-                        place = self._order.place(key)
+                        place = self._order.place(view.versions[0])
                         files += [
                             (one, self._order.target.joinpath(*place.folders, place.name)) for one in view.versions
                         ]

@@ -7,6 +7,8 @@ same stay as they are, so that a repeat continues where it stopped.
 from __future__ import annotations
 
 import asyncio
+import os
+import stat
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Container, Sequence
 from contextlib import suppress
@@ -15,9 +17,10 @@ from functools import partial
 from heapq import nlargest
 from itertools import chain, pairwise
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -36,20 +39,24 @@ from capsa.client.gets.reader import FileReader, open_part
 from capsa.client.gets.target_file import PartFile, part_name
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
 from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.catalog.disk_names import DiskNames, full_key
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.notes import attributes_of, read_attributes
+from capsa.core.catalog.notes import read_attributes
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.attributes import Attributes
-from capsa.core.files.names import SEPARATOR
-from capsa.core.files.pages import DEFAULT_SHAPE, Kind, Root, Shape
+from capsa.core.files.long_keys import anchor_of, is_deep, is_shortened, shortened_prefix
+from capsa.core.files.names import SEPARATOR, lies_in
+from capsa.core.files.pages import DEFAULT_SHAPE, MEDIA_TYPE_FOLDER_METADATA, Kind, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, Selection, check_link
 from capsa.core.ids import BlockId
+from capsa.core.snapshots.listing import LISTING
 from capsa.errors import (
     CapsaError,
     IntegrityError,
     LostConnectionError,
     NoSpaceError,
     NotFoundError,
+    RefusedError,
 )
 from capsa.net.rpc import RequestLimiter
 from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
@@ -64,6 +71,10 @@ _SORTED_TOGETHER: Final = 16_384
 _KEPT_MAX: Final = 16_384
 """Links and folders that wait in memory for their turn. If there are more, they are read again."""
 _TO_BE_FETCHED: Final = (Existence.NOTHING, Existence.OTHER)
+_ENTERABLE: Final = stat.S_IRUSR | stat.S_IXUSR
+
+Wanted: TypeAlias = Callable[[VersionEntry], bool]
+"""Whether a version of the selection is restored."""
 
 
 class Restored(Struct, frozen=True):
@@ -81,12 +92,12 @@ class Restored(Struct, frozen=True):
 
 
 class Comparison(Struct, frozen=True):
-    """What was found of existing files: those that are not `different` were the same, unless they changed `since_ns`.
+    """What was found of existing files: some keys are the `same`, unless they changed `since_ns`.
 
     Only the `replaceable` ones may be overwritten.
     """
 
-    different: Container[str]
+    same: Container[str]
     replaceable: Container[str]
     since_ns: int
 
@@ -103,16 +114,26 @@ class Order:
     all_links: bool = False
     """Whether links are made whatever their targets are."""
     name: str = ""
-    """What the restored folder is called on the disk, if that was chosen; then empty folders get their modes, too."""
+    """What the restored folder is called on the disk, if chosen; then existing folders get their modes, too."""
     attributes: AttributeRules | None = None
     """How owners, extended attributes, hard links and holes are restored; None for another member's files."""
     compared: Comparison | None = None
     """What is known of the existing files; with it, those that are the same get their permissions, too."""
+    wanted: Wanted = field(repr=False, default=lambda version: True)
+    _names: DiskNames = field(repr=False, default_factory=DiskNames)
 
-    def place(self, key: str) -> RestorePath:
-        """Return where a key goes, by the names on the disk, which keys may spell differently."""
-        place = self.selection.place(key)
-        names = [*map(name_of, (*place.folders, place.name))]
+    async def versions(self, contents: Contents) -> AsyncIterator[VersionEntry]:
+        """Yield the wanted versions as `selected` does."""
+        async for version in selected(contents, self.selection):
+            self._names.learn(version)
+            if self.wanted(version):
+                yield version
+
+    def place(self, version: VersionEntry) -> RestorePath:
+        """Return where one of the `versions` goes, by the names on the disk, which keys may spell differently."""
+        key = full_key(version)
+        place = (Selection(key) if version.key == self.selection.key else self.selection).place(key)
+        names = [*map(os.fsdecode, self._names.of(version)[-1 - len(place.folders) :])]
         names[0] = self.name or names[0]
         return RestorePath(tuple(names[:-1]), names[-1], place.inside)
 
@@ -129,25 +150,48 @@ class Order:
 async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
     """Yield the current versions of a selection, by key, the metadata of a folder before its files.
 
-    A folder that was stored empty and has something in it now has metadata in its place.
+    A folder that was stored empty and has something in it now has metadata in its place. So has a deep folder
+    (`capsa.core.files.long_keys`), whose files may come before it. The selection's key may exceed the limit.
     """
+    async for version in _by_key(contents, selection):
+        yield _with_files(version)
+    if is_deep(selection.key) and not is_shortened(selection.key):
+        async for view in contents.scan(shortened_prefix(anchor_of(selection.key))):
+            if lies_in(full_key(view.versions[0]), selection.key):
+                yield _with_files(view.versions[0])
+
+
+def _with_files(version: VersionEntry) -> VersionEntry:
+    is_deep_folder = version.kind is Kind.FOLDER and is_deep(version.key)
+    return replace(version, media_type=MEDIA_TYPE_FOLDER_METADATA) if is_deep_folder else version
+
+
+async def _by_key(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
     folders: list[VersionEntry] = []
     empty: dict[str, VersionEntry] = {}
+    is_snapshot = LISTING in contents.roots  # it has a folder even if no file in that could be read
     if selection.key:
         alone = await contents.look_up(selection.key)
-        folders += alone.metadata[:1]
+        if is_snapshot and alone.metadata and alone.current is None:
+            yield alone.metadata[0]
+        else:
+            folders += alone.metadata[:1]
         if alone.current is not None and _may_be_filled(alone):
             empty[alone.key] = alone.current
         elif alone.current is not None:
             yield alone.current
     async for view in contents.scan_all(selection.prefix):
-        if view.current is not None:
+        is_folder = is_snapshot and view.metadata and view.current is None
+        if is_folder or view.current is not None:
             for folder in folders:
                 if view.key.startswith(folder.key + SEPARATOR):
                     empty.pop(folder.key, None)
                     yield folder
             # Other keys lie between a folder's own and those in it: `a-b` between `a` and `a/b`.
             folders = [folder for folder in folders if view.key < folder.key + SEPARATOR]
+            if view.current is None:
+                yield view.metadata[0]
+                continue
             if _may_be_filled(view):
                 empty[view.key] = view.current
             else:
@@ -180,6 +224,14 @@ async def pack_by_pack(
     following.update(pairwise(waiting))
     for one in chain.from_iterable(waiting.values()):
         yield one
+
+
+def hard_link_identity(version: VersionEntry) -> object | None:
+    """Return what the names of one file have in common; None if it had a single name."""
+    stored = read_attributes(version)
+    if stored is None or not stored.extras.inode:
+        return None
+    return stored.extras.inode, stored.visible, version.digest, version.mtime_ns
 
 
 def _pass_of(version: VersionEntry) -> Kind | None:
@@ -220,7 +272,7 @@ class Restorer:
         self._committer = FileCommitter(self._tree, workers)
         self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
         self._has_postponed = False
-        self._linked: dict[tuple[bytes, bytes, int], asyncio.Future[RestorePath | None]] = {}
+        self._linked: dict[object, asyncio.Future[RestorePath | None]] = {}
         """Of files with several names, by what these have in common: where the last one so far was restored."""
         self._under_way: dict[str, asyncio.Future[RestorePath | None]] = {}
         """By paths in lower case: on a disk that ignores case, two such files would write into one part file."""
@@ -271,12 +323,21 @@ class Restorer:
                 async for some in abatched(pack_by_pack(found, self._following), _LOOK_AT_ONCE):
                     await self._begin(some, files)
         if self._has_postponed:
-            return  # unfinished folders stay writable, and no backup takes their missing files for deleted
+            return  # unfinished folders stay writable
+        closed: list[VersionEntry] = []
         async for some in abatched(later_pass(None), _LOOK_AT_ONCE):  # last, since new files change a folder's time
-            await self._finish_folders(some)
+            closed += filter(self._is_closed, some)
+            await self._finish_folders([one for one in some if not self._is_closed(one)])
+        if closed:
+            await self._finish_folders(sorted(closed, key=full_key, reverse=True))
+
+    def _is_closed(self, folder: VersionEntry) -> bool:
+        """Whether a folder's mode will keep its owner out, so that those in it must be finished first."""
+        attributes = self._attributes(folder)
+        return attributes is not None and attributes.mode & _ENTERABLE != _ENTERABLE
 
     def _place(self, version: VersionEntry) -> RestorePath:
-        return self._order.place(version.key)
+        return self._order.place(version)
 
     def _attributes(self, version: VersionEntry) -> Attributes | None:
         return read_attributes(version) if self._order.attributes else None
@@ -286,7 +347,7 @@ class Restorer:
 
     async def _begin_folder(self, folder: VersionEntry) -> None:
         """Make a folder before its first file, so that its files are private from the start."""
-        with suppress(CapsaError):  # its files will report the same error
+        with suppress(CapsaError):  # its files will report the same error, and so will its finishing
             begin = partial(self._tree.begin_folder, adopt=bool(self._order.name))
             await self._workers.run(Lane.DISK, begin, self._place(folder))
 
@@ -294,8 +355,8 @@ class Restorer:
         """Set the times and permissions of folders."""
         plain = [folder for folder in folders if not folder.packing and self._attributes(folder) is None]
         blocks = await self._blocks.fetch_several([folder.root for folder in plain])
-        renews = self._order.renews
         for folder in folders:
+            renews = self._order.renews or bool(self._order.name) or is_deep(folder.key)
             try:
                 place, outfit = self._place(folder), self._outfit(folder, 0)
                 if outfit.attributes is None:  # else they have the mode, and no holder is needed
@@ -303,8 +364,9 @@ class Restorer:
                 await self._workers.run(Lane.DISK, partial(self._tree.finish_folder, overwrite=renews), place, outfit)
                 if outfit.lacking:
                     self._order.report(Restored(folder, self._tree.path_of(place), lacking=tuple(outfit.lacking)))
-            except NotFoundError:  # none of its files could be restored
-                continue
+            except NotFoundError as error:  # it could not be made, or its page is lost
+                if self._order.compared and self._attributes(folder):
+                    self._order.report(Restored(folder, error=RefusedError(error.message)))
             except CapsaError as error:
                 self._order.report(Restored(folder, error=error))
                 if isinstance(error, IntegrityError):  # no repeat would finish it, and puts would skip it for ever
@@ -353,7 +415,7 @@ class Restorer:
         attributes, compared = None if version.size else self._attributes(version), self._order.compared
         if version.kind is not Kind.FILE or (attributes and attributes.special):
             return Existence.NOTHING
-        same_before = compared.since_ns if compared and version.key not in compared.different else 0
+        same_before = compared.since_ns if compared and version.key in compared.same else 0
         return look(self._seen, place, version, overwrite=self._order.may_replace(version.key), same_before=same_before)
 
     async def _restore(
@@ -365,7 +427,7 @@ class Restorer:
         done: asyncio.Future[RestorePath | None] = loop.create_future()
         before = None
         if outfit.attributes and outfit.attributes.extras.inode:
-            file = attributes_of(version), version.digest, version.mtime_ns
+            file = hard_link_identity(version)
             before, self._linked[file] = self._linked.get(file), done
         first, folded = None, str(path).casefold()
         twin, self._under_way[folded] = self._under_way.get(folded), done
@@ -415,7 +477,7 @@ class Restorer:
         overwrite = order.renews if there is Existence.SAME else order.may_replace(version.key)
         spare = part_name(place.name, version.cap.root)
         if first is not None:
-            link = partial(self._tree.make_hard_link, first, place, spare, overwrite=overwrite)
+            link = partial(self._tree.make_hard_link, first, place, spare, overwrite=overwrite, renew=order.renews)
             if (new := await self._workers.run(Lane.DISK, link)) is not None:
                 order.progress(version.size)
                 return await commit(lambda _: new and there is not Existence.SAME)

@@ -104,7 +104,7 @@ class OpenTarget(ABC):
     def sync_folder(self) -> None:
         """Sync the names in the target's folder to the disk."""
         try:
-            sync_whole(self._folder)
+            sync_names(self._folder)
         except OSError as error:
             raise self._failed(error) from error
 
@@ -126,6 +126,24 @@ class OpenTarget(ABC):
         full = error.errno in {errno.ENOSPC, errno.EDQUOT}
         hint = "Free some space, then run 'get' again: it continues where it stopped." if full else hint_on_name(error)
         return from_os_error(error, f"{path} cannot be written", hint)
+
+
+def open_parent(path: Path) -> int:
+    """Open the folder that a restore begins in. On Linux, the user need not be allowed to list it."""
+    try:
+        return os.open(path, _FOLDER)
+    except PermissionError:
+        return os.open(path, _FOLDER | getattr(os, "O_PATH", 0))
+
+
+def sync_names(folder: int) -> None:
+    """Make the names in a folder durable, also in one that `open_parent` could not open for reading."""
+    try:
+        sync_whole(folder)
+    except OSError as error:
+        if error.errno != errno.EBADF:
+            raise
+        os.sync()
 
 
 def _without_zeros(data: bytes) -> Iterator[tuple[int, int]]:
@@ -175,7 +193,7 @@ class PartFile(OpenTarget):
         self.path = part_path(target, root, tag)
         self._name = self.path.name
         try:
-            self._folder = os.open(target.parent, _FOLDER) if folder is None else os.dup(folder)
+            self._folder = open_parent(target.parent) if folder is None else os.dup(folder)
             self._refuse_existing()
             self._descriptor = self._open_locked()
             self._size = os.fstat(self._descriptor).st_size

@@ -17,8 +17,9 @@ from typing import Final, TypeAlias
 
 from blake3 import blake3
 
-from capsa.client.files.disk_paths import hint_on_name
+from capsa.client.files.disk_paths import hint_on_name, open_unnoticed
 from capsa.client.gets.attributes import PRIVILEGED, Outfit
+from capsa.client.gets.target_file import open_parent, sync_names
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import UNFINISHED, RestorePath
@@ -54,17 +55,17 @@ class TargetTree:
         Raises `NotFoundError` if one is missing, `RefusedError` if something else has its name, such as a link, or a
         folder whose name differs only in case on a file system that ignores case.
         """
-        if folders in self._folders:
-            self._folders.move_to_end(folders)
-            return self._folders[folders]
-        if folders:
-            descriptor = self._open_below(self.open(folders[:-1], make=make), folders, make=make)
-        else:
-            descriptor = self._open_root(make=make)
-        self._folders[folders] = descriptor
-        if len(self._folders) > _OPEN_MAX:
-            os.close(self._folders.popitem(last=False)[1])
-        return descriptor
+        if folders not in self._folders:
+            known = next((depth for depth in range(len(folders))[::-1] if folders[:depth] in self._folders), -1)
+            for depth in range(known + 1, len(folders) + 1):  # no recursion: trees may be deeper than Python's stack
+                here = folders[:depth]
+                self._folders[here] = (
+                    self._open_below(self.open(here[:-1]), here, make=make) if here else self._open_root(make=make)
+                )
+                if len(self._folders) > _OPEN_MAX:
+                    os.close(self._folders.popitem(last=False)[1])
+        self._folders.move_to_end(folders)
+        return self._folders[folders]
 
     def find(self, place: RestorePath) -> os.stat_result | None:
         """Return the status of a place, of a link itself; None if nothing is there. Raises `RefusedError` as `open`."""
@@ -85,7 +86,7 @@ class TargetTree:
         """Return a descriptor of the file at a place, for reading; the caller closes it."""
         flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
         try:
-            return os.open(place.name, flags, dir_fd=self.open(place.folders))
+            return open_unnoticed(place.name, flags, dir_fd=self.open(place.folders))
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be read") from error
 
@@ -126,15 +127,19 @@ class TargetTree:
             outfit.put_on(self._path_in(folder, place))
         except (PermissionError, NotImplementedError):
             outfit.lacking.append(f"the {outfit.attributes.special} itself")
+            return False
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
         self.touch(place)
         return is_new
 
-    def make_hard_link(self, first: RestorePath, place: RestorePath, spare: str, *, overwrite: bool) -> bool | None:
+    def make_hard_link(
+        self, first: RestorePath, place: RestorePath, spare: str, *, overwrite: bool, renew: bool = False
+    ) -> bool | None:
         """Give a restored file a further name; return False if it has that already, None if it cannot get it.
 
-        What is there is replaced only with `overwrite`, at once, by way of the name `spare`.
+        What is there is replaced only with `overwrite`, at once, by way of the name `spare`; with `renew`, also an
+        equal link, fifo or device.
         """
         source = os.dup(self.open(first.folders))
         try:
@@ -142,7 +147,9 @@ class TargetTree:
             if found and os.path.samestat(found, os.stat(first.name, dir_fd=source, follow_symlinks=False)):
                 return False
             if found and not (overwrite and _is_replaceable(found)):
-                return None
+                there = _without_content(folder, place.name)
+                if not (renew and there and there == _without_content(source, first.name)):
+                    return None
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(spare, dir_fd=folder)
             name = spare if found else place.name
@@ -204,20 +211,24 @@ class TargetTree:
     def begin_folder(self, place: RestorePath, *, adopt: bool = False) -> None:
         """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash.
 
-        With `adopt`, one that is there counts as made here if it is empty, or read-only as a restore may have left it.
+        With `adopt`, the caller will finish every folder, so that none needs the mark `UNFINISHED`. One that is there
+        then counts as made here if it is empty, and is made writable otherwise.
         """
-        parent = self.open(place.folders, make=True)
+        parent, mode = self.open(place.folders, make=True), stat.S_IRWXU if adopt else UNFINISHED
         try:
-            os.mkdir(place.name, UNFINISHED & MODE_MAX, dir_fd=parent)
+            os.mkdir(place.name, stat.S_IRWXU, dir_fd=parent)
         except FileExistsError:
-            there = self.open((*place.folders, place.name)) if adopt else None
-            if there is None or (os.fstat(there).st_mode & stat.S_IWUSR and os.listdir(there)):  # noqa: PTH208
+            if not adopt:
+                return
+            before = stat.S_IMODE(os.fstat(there := self.open((*place.folders, place.name))).st_mode)
+            mode |= before if os.listdir(there) else 0  # noqa: PTH208
+            if mode == before:
                 return
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
         self._note(place.folders, parent)
         with contextlib.suppress(PermissionError):  # some file systems have no permission bits
-            os.fchmod(self.open((*place.folders, place.name)), UNFINISHED)
+            os.fchmod(self.open((*place.folders, place.name)), mode)
 
     def finish_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> None:
         """Set a folder's time and, if it was begun here or with `overwrite`, all else."""
@@ -252,7 +263,7 @@ class TargetTree:
         while self._unsynced:
             folders, descriptor = self._unsynced.popitem()
             try:
-                sync_whole(descriptor)
+                sync_names(descriptor)
             except OSError as error:
                 raise _cannot(error, self.root.joinpath(*folders)) from error
             finally:
@@ -269,7 +280,7 @@ class TargetTree:
         try:
             if make:
                 self._make_root()
-            return os.open(self.root, _FOLDER)
+            return open_parent(self.root)
         except (FileNotFoundError, NotADirectoryError, FileExistsError) as error:
             if isinstance(error, FileNotFoundError) and not make:
                 raise NotFoundError(f"There is no folder {self.root}.") from None
@@ -281,9 +292,9 @@ class TargetTree:
         missing = [path for path in (self.root, *self.root.parents) if not path.exists()]
         self.root.mkdir(parents=True, exist_ok=True)
         for path in missing:
-            descriptor = os.open(path.parent, _FOLDER)
+            descriptor = open_parent(path.parent)
             try:
-                sync_whole(descriptor)
+                sync_names(descriptor)
             finally:
                 os.close(descriptor)
 
@@ -398,6 +409,19 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
     return existing if existence is None else existence
 
 
+def is_missing_itself(lacking: str) -> bool:
+    """Whether an item of `Outfit.lacking` says that `make_special` could not make the entry."""
+    return lacking.startswith("the ")
+
+
+def _without_content(folder: int, name: str) -> tuple[int, int, str] | None:
+    """Return all that makes up a link, a fifo, a socket or a device; None for a file or a folder."""
+    found = os.stat(name, dir_fd=folder, follow_symlinks=False)
+    if (kind := stat.S_IFMT(found.st_mode)) in (stat.S_IFREG, stat.S_IFDIR):
+        return None
+    return kind, found.st_rdev, os.readlink(name, dir_fd=folder) if kind == stat.S_IFLNK else ""
+
+
 def _is_replaceable(found: os.stat_result) -> bool:
     return stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode)
 
@@ -423,7 +447,7 @@ def _check_spelling(folder: int, name: str, path: Path) -> None:
         os.stat(name.swapcase(), dir_fd=folder, follow_symlinks=False)
     except OSError:
         return
-    if name.swapcase() == name:
+    if name.swapcase() == name or not os.access(".", os.R_OK, dir_fd=folder):
         return
     with os.scandir(folder) as entries:
         if any(unicodedata.normalize("NFC", entry.name) == unicodedata.normalize("NFC", name) for entry in entries):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from functools import cached_property
 from typing import Final, ParamSpec, TypeAlias, TypeVar
 
 from blake3 import blake3
@@ -38,6 +39,8 @@ from capsa.runtime import Entropy, Lane, Workers, flat_task_group
 
 _INLINE_SIZE_MAX: Final = 4096
 """Longer content is a chunk beside its root page: a copy of the file under another name or time shares it."""
+_HOLES_TOGETHER: Final = 128
+"""Chunks of zeros in one portion. They are neither read nor cut."""
 _MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")
 _ARCHIVES: Final = ("application/x-tar",)
 """These are cut even if they begin with what does not shrink."""
@@ -285,7 +288,7 @@ class _Batch:
             elif (
                 (has_twin := not is_small and await self._learn_kin(task, source))
                 or is_small
-                or (not await self._workers.run(Lane.SEAL, self._is_worth_cutting, metadata.media_type, head))
+                or (not await self._workers.run(Lane.SEAL, self._is_worth_cutting, source, metadata.media_type, head))
             ):
                 await self._streams.acquire()
                 self._sources.remove(source)
@@ -301,9 +304,9 @@ class _Batch:
         finally:
             self._streams.release()
 
-    def _is_worth_cutting(self, media_type: str, head: memoryview) -> bool:
+    def _is_worth_cutting(self, source: Source, media_type: str, head: memoryview) -> bool:
         """Whether a large file is packed. Films and photos gain nothing, and are faster in blocks of their own."""
-        if len(head) < self._shape.chunk_size // 4 or media_type in _ARCHIVES:
+        if len(head) < self._shape.chunk_size // 4 or media_type in _ARCHIVES or source.is_mostly_holes:
             return True
         return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
 
@@ -386,16 +389,30 @@ class _Reading:
         self._cutter = cutter
         self._index = index
         self._size = min(2 * shape.pack_size, 1 + source.size) if source.size is not None else shape.pack_size
+        self._zeros_size = shape.cut_size_max
         self.digest = blake3()
         self.ended = False
 
     def next_chunks(self) -> list[_Chunk]:
         """Return the chunks of the next portion."""
+        holes = 0
+        while holes < _HOLES_TOGETHER and self._source.skip_hole(self._zeros_size):
+            self.digest.update(self._zeros[0])
+            holes += 1
+        if holes:
+            return [*map(self._chunk, self._cutter.cut(b"", last=True)), *[self._zeros] * holes]
         portion = _read(self._source, self._size)
         self.digest.update(portion)
         self.ended = len(portion) < self._size
-        chunks = [(plain, blake3(plain).digest()) for plain in self._cutter.cut(portion, last=self.ended)]
-        return [(plain, digest, self._index.chunk_name(digest)) for plain, digest in chunks]
+        return [*map(self._chunk, self._cutter.cut(portion, last=self.ended))]
+
+    @cached_property
+    def _zeros(self) -> _Chunk:
+        return self._chunk(memoryview(bytes(self._zeros_size)))
+
+    def _chunk(self, plain: memoryview) -> _Chunk:
+        digest = blake3(plain).digest()
+        return plain, digest, self._index.chunk_name(digest)
 
 
 def _read(source: Source, size: int) -> memoryview:

@@ -30,7 +30,6 @@ from capsa.client.snapshots.listings import (
     note_name,
     store_written,
 )
-from capsa.client.snapshots.lookup import LISTING
 from capsa.client.thumbnails.index import find_thumbnails, if_readable, open_indexes
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.pages import PageRef, Place
@@ -47,7 +46,7 @@ from capsa.core.publications import (
     combine,
     sign_publication,
 )
-from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of
+from capsa.core.snapshots.listing import LISTING, ListingWriter, pages_of, spans_of
 from capsa.core.thumbnails.references import attach
 from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 

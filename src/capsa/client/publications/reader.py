@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import LISTING
 from capsa.core.catalog.entries import NewerEntry, StoredEntry
 from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef
 from capsa.core.files.caps import Cap
@@ -22,6 +21,7 @@ from capsa.core.files.names import SEPARATOR, is_sound, last_part
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.publications import Folder, Published
+from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.errors import FormatError, NotFoundError, RefusedError, UsageError
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.client.files.accounts import Accounts
 from capsa.client.files.extended import get_extended, list_extended
-from capsa.client.puts.sources import Fingerprint
+from capsa.client.puts.sources import BLOCK_SIZE, Fingerprint
 from capsa.core.files.attributes import (
     ACCESS_ACL,
     DEFAULT_ACL,
@@ -21,8 +21,6 @@ from capsa.core.files.attributes import (
     acl_entries,
 )
 
-_BLOCK_SIZE: Final = 512
-"""The unit of `st_blocks`."""
 _HOLE_SIZE_MIN: Final = 4096
 
 
@@ -55,7 +53,7 @@ class AttributeReader:
             names = []
         mode = found.st_mode
         is_linked = found.st_nlink > 1 and not stat.S_ISDIR(mode)
-        is_sparse = found.st_blocks * _BLOCK_SIZE + _HOLE_SIZE_MIN <= found.st_size and stat.S_ISREG(mode)
+        is_sparse = found.st_blocks * BLOCK_SIZE + _HOLE_SIZE_MIN <= found.st_size and stat.S_ISREG(mode)
         is_device = stat.S_ISBLK(mode) or stat.S_ISCHR(mode)
         if not (names or is_linked or is_sparse or is_device):
             return NO_EXTRAS

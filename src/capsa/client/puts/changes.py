@@ -26,7 +26,7 @@ from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.pages import MODE_MAX, Kind, Root
 from capsa.core.ids import ClaimId
-from capsa.errors import CapsaError, RefusedError, UsageError
+from capsa.errors import CapsaError, UsageError
 from capsa.runtime import Clock, Lane, Workers
 
 COMPARED_TOGETHER: Final = 64
@@ -156,7 +156,7 @@ class ChangeDetector:
                 return error
             clash = key_status.clash(kind)
             if clash is not None and kind is Kind.LINK:
-                return _moved(job.key)
+                return LinkClashError(job.key, clash)
         elif clash is not None and job.repeatable and (failure := await self._failure(job)) is not None:
             return failure  # do not replace anything by a file that cannot be read
         return None if clash is None else ClashError(job.key, clash)
@@ -236,8 +236,9 @@ class _Comparison:
         buffer = memoryview(bytearray(min(version.size + 1, READ_SIZE)))
         left = STEP_SIZE
         while left > 0:
-            count = source.read_into(buffer)
-            self._hasher.update(buffer[:count])
+            is_hole = source.skip_hole(len(buffer))
+            count = len(buffer) if is_hole else source.read_into(buffer)
+            self._hasher.update(bytes(count) if is_hole else buffer[:count])
             self._read += count
             left -= count
             if count < len(buffer) or self._read > version.size:
@@ -267,15 +268,19 @@ def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatu
     return replace(status, seen=seen, metadata=fingerprint if other_time or other_mode else None)
 
 
-def _moved(key: str) -> RefusedError:
-    """Return the error for a link in place of a folder.
+class LinkClashError(ClashError):
+    """A link has taken the place of a folder.
 
-    It is no `ClashError`, since files never make way for a link: it may lead to where they were moved, and holds none.
+    It may lead to where the files were moved, and holds none. So they make way for it only if a snapshot keeps them.
     """
-    return RefusedError(
-        f"{key} is a link now, but files are stored below it: they are kept.",
-        f"Store the folder that it leads to with --as {quote(key)}, or move them to the bin with 'capsa rm -r'.",
-    )
+
+    def __init__(self, key: str, other: str) -> None:
+        super().__init__(key, other)
+        self.message = f"{key} is a link now, but files are stored below it: they are kept."
+        self.hint = (
+            f"Store the folder that it leads to with --as {quote(key)}, or move them to the bin with 'capsa rm -r'."
+        )
+        self.args = (self.message,)
 
 
 def _kind_of(job: Job) -> Kind:

@@ -11,7 +11,6 @@ import os
 import re
 import unicodedata
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -20,9 +19,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.files.gitignore import IgnorePattern, MalformedPatternError, parse_line
+from capsa.core.files.restic_patterns import ResticPatterns
 from capsa.core.text.charsets import decode_text
 from capsa.errors import UsageError
 
+_WARNINGS_MAX: Final = 20
 _NOT: Final = "!"
 _HERE: Final = "./"
 _SPECIAL: Final = re.compile(r"[\\*?\[\]]| \Z")
@@ -86,6 +87,21 @@ class Rules(Struct, frozen=True):
     """How many levels come from the command line."""
     notice: Callable[[str, bool], None] | None = None
     """Called with each path that is examined, and whether it is a folder."""
+    listed: Callable[[str], bool] | None = None
+    """Whether exclude files exclude a path. They count where no other pattern fits."""
+    warn: Callable[[str], None] = lambda text: None
+    """Called with a sentence for each line of a `.capsaignore` that cannot match what it seems to mean."""
+
+    @property
+    def has_patterns(self) -> bool:
+        return bool(self.levels or self.listed)
+
+    def with_listed(self, patterns: Sequence[str], top: str) -> Rules:
+        """Return these rules with the patterns of exclude files, for a tree at the absolute path `top`."""
+        if not patterns:
+            return self
+        compiled = ResticPatterns(patterns)
+        return replace(self, listed=lambda path: compiled.exclude(f"{top.rstrip('/')}/{path}"))
 
     @classmethod
     def of(cls, patterns: Sequence[str]) -> Rules:
@@ -97,9 +113,7 @@ class Rules(Struct, frozen=True):
 
         Malformed patterns match nothing, as in git. `UsageError` names the file by `where` if it is too long or binary.
         """
-        if len(content) > IGNORE_SIZE_MAX:
-            raise UsageError(f"{where} has more than {IGNORE_SIZE_MAX} bytes.", "Write fewer, broader patterns.")
-        level = _Level.of(len(_encoded(folder)) + 1 if folder else 0, _parse_file(content, where))
+        level = _Level.of(len(_encoded(folder)) + 1 if folder else 0, _parse_file(content, where, self.warn))
         return replace(self, levels=(*self.levels[: self.given], level, *self.levels[self.given :]))
 
     def fits(self, path: str, *, is_folder: bool) -> bool:
@@ -116,7 +130,7 @@ class Rules(Struct, frozen=True):
             verdict = level.verdict(encoded, is_folder=is_folder)
             if verdict is not None:
                 return verdict
-        return False
+        return self.listed is not None and self.listed(path)
 
 
 NO_RULES: Final = Rules()
@@ -129,6 +143,10 @@ class Exclusions:
         """Parse patterns for `folders`, as they were typed; `UsageError` if one is invalid."""
         self._left = dict.fromkeys(patterns)
         self._patterns = tuple(patterns)
+        self.listed: tuple[str, ...] = ()
+        """The patterns of exclude files."""
+        self.warnings: list[str] = []
+        """The first few sentences about lines that cannot match what they seem to mean."""
         self._tops = {folder: _tops(folder) for folder in folders} if patterns else {}
         for folder in self._tops:  # an invalid one is refused before anything is stored
             self.of(folder)
@@ -142,8 +160,13 @@ class Exclusions:
         """Return the rules for what lies in one of the folders."""
         meant = [(given, pattern) for given in self._patterns for pattern in self._within(given, folder)]
         watched = [(given, Rules.of([pattern])) for given, pattern in meant]
-        rules = Rules.of([pattern for _, pattern in meant])
-        return replace(rules, notice=partial(self._notice, watched)) if meant else rules
+        rules = Rules.of([pattern for _, pattern in meant]).with_listed(self.listed, str(Path(folder).absolute()))
+        return replace(rules, notice=partial(self._notice, watched) if meant else None, warn=self.warn)
+
+    def warn(self, sentence: str) -> None:
+        """Add a sentence to the `warnings`, once."""
+        if len(self.warnings) < _WARNINGS_MAX and sentence not in self.warnings:
+            self.warnings.append(sentence)
 
     def patterns_of(self, folder: str) -> list[str]:
         """Return the patterns for one of the folders as gitignore(5) has them, with paths made relative to it."""
@@ -246,8 +269,10 @@ def _parse_given(pattern: str) -> IgnorePattern | None:
         raise UsageError(f"--exclude {pattern!r} is not a valid pattern.", hint) from None
 
 
-def _decoded(content: bytes, where: str) -> str:
+def decode_patterns(content: bytes, where: str) -> str:
     """Return the text of a file. Git ends a line at a zero byte: `*.log` in UTF-16 would be `*`, and exclude all."""
+    if len(content) > IGNORE_SIZE_MAX:
+        raise UsageError(f"{where} has more than {IGNORE_SIZE_MAX} bytes.", "Write fewer, broader patterns.")
     is_marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE))
     if not is_marked and b"\0" not in content:
         return content.removeprefix(codecs.BOM_UTF8).decode("utf-8", "surrogateescape")
@@ -257,8 +282,28 @@ def _decoded(content: bytes, where: str) -> str:
     return text
 
 
-def _parse_file(content: bytes, where: str) -> Iterator[IgnorePattern | None]:
-    encoded = _encoded(_decoded(content, where))
-    for line in encoded.split(b"\n") if b"\n" in encoded else _LONE_CR.split(encoded):
-        with suppress(MalformedPatternError):
-            yield parse_line(line.removesuffix(b"\r"))
+def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iterator[IgnorePattern | None]:
+    encoded, folder = _encoded(decode_patterns(content, where)), Path(where).parent.absolute()
+    for ended in encoded.split(b"\n") if b"\n" in encoded else _LONE_CR.split(encoded):
+        line = ended.removesuffix(b"\r")
+        text = line.decode(errors="replace")
+        try:
+            pattern = parse_line(line)
+        except MalformedPatternError:
+            warn(f"{where}: {text!r} is not a valid pattern, and matches nothing.")
+            continue
+        if pattern is not None and (reason := _why_futile(text.removeprefix(_NOT), folder)):
+            warn(f"{where}: {text!r} matches nothing: {reason}.")
+        yield pattern
+
+
+def _why_futile(line: str, folder: Path) -> str:
+    """Say why a line in a folder's `.capsaignore` cannot match what it seems to mean; nothing if it can."""
+    is_absolute = any(line.startswith(f"/{top}/") and not os.path.lexists(folder / top) for top in folder.parts[1:2])
+    if is_absolute or line.startswith(("~/", "$HOME", "${")):
+        return "paths begin at this folder, and nothing is expanded. 'backup --exclude-file' reads restic's patterns"
+    if not {"", ".", ".."}.isdisjoint(line.removeprefix("/").removesuffix("/").split("/")):
+        return "a pattern cannot have ., .. or // in it"
+    if re.search(r"\s# ", line):
+        return "a comment needs a line of its own"
+    return "folders are separated by /, not by a backslash" if re.search(r"\w\\\w", line) else ""

@@ -177,6 +177,18 @@ class Files:
             assert ahead is not None
             begun = ahead
 
+    async def put_unlisted(
+        self, jobs: Iterable[Job], options: PutOptions, progress: Progress
+    ) -> AsyncIterator[Draft | Stored]:
+        """Send and claim files without adding them to the catalog; yield a draft or the error of each."""
+        batches, policy = Batches(jobs), self._wanted(options)
+        while batch := await batches.next():
+            sent = await self._send([(job, policy) for job in batch], options, progress)
+            drafts = [one for one in sent if isinstance(one, Draft)]
+            durable = iter(await self._commit(drafts, options) if drafts else ())
+            for one in sent:
+                yield replace(one, durable=min(one.durable, next(durable))) if isinstance(one, Draft) else one
+
     async def preview(self, jobs: Iterable[Job], options: PutOptions = _PLAIN) -> AsyncIterator[Preview]:
         """Yield what a put would do with each file. Reads files only if necessary; sends and writes nothing.
 
@@ -377,14 +389,18 @@ class Files:
     async def _give_up(self, sent: _Sent) -> None:
         await self._signer.give_up([draft.item.claim for draft in sent if isinstance(draft, Draft)])
 
-    async def _record(self, drafts: Sequence[Draft], options: PutOptions) -> list[Stored]:
-        """Claim the blocks that no part claims yet, add all files to the catalog, publish the head."""
-        if not drafts:
-            return []
+    async def _commit(self, drafts: Sequence[Draft], options: PutOptions) -> list[int]:
+        """Claim the blocks that no part claims yet; return the durable copies of each file."""
         after = max(draft.parts for draft in drafts)
         has_old_holders = any(draft.packing for draft in drafts) and not (await self.recorder.forms()).for_members
         commit = self._signer.commit_leads_first if has_old_holders else self._signer.commit_all
-        durable = await commit([draft.item for draft in drafts], number=after, wait=options.wait)
+        return await commit([draft.item for draft in drafts], number=after, wait=options.wait)
+
+    async def _record(self, drafts: Sequence[Draft], options: PutOptions) -> list[Stored]:
+        """Commit the claims, add all files to the catalog, and publish the head."""
+        if not drafts:
+            return []
+        durable = await self._commit(drafts, options)
         versions = [
             NewVersion(
                 draft.entry,

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from capsa.client.catalog.versions import version_id
+from capsa.client.puts.jobs import Job
 from capsa.client.puts.mounts import Mounts
+from capsa.client.puts.walk import Found, ListedFolders
+from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.files.names import folders_of
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, NotFoundError
 
@@ -19,7 +21,11 @@ class Findings:
         self.failed: set[str] = set()
         """Files and folders that could not be read or stored."""
         self.passed: set[str] = set()
-        """Those that were left for later, since they are being written, or their disk is away."""
+        """Those that keep their last versions although they were not found, as when their disk is away."""
+        self.changing: set[str] = set()
+        """Files that changed while they were read, and are stored as they were read."""
+        self.folders = ListedFolders()
+        self._met = HashSet()
         self.skipped: dict[str, str] = {}
         """By key, why something is never stored."""
         self.mounts: dict[str, Mounts] = {}
@@ -38,6 +44,16 @@ class Findings:
         else:
             self.failed.add(key)
 
+    def is_new(self, found: Found) -> bool:
+        """Note what a walk has found; return False if an earlier walk of this put has dealt with it."""
+        if not isinstance(found, Job):
+            return found.key not in self.failed and found.key not in self.skipped
+        file = found.key, found.fingerprint and found.fingerprint.inode
+        if file in self._met:
+            return (found.key, found.folder_metadata) not in self._stored and found.key not in self.failed
+        self._met.add(file)
+        return True
+
     def has(self, key: str) -> bool:
         """Whether a file or folder was found, and is stored."""
         return (key, False) in self._stored or (key, True) in self._stored
@@ -50,5 +66,4 @@ class Findings:
         """Whether the snapshot has a current version: it was found, or it is the last of one that was not read."""
         if (version.key, version.is_folder_metadata) in self._stored:
             return True
-        keys = (version.key, *folders_of(version.key)) if self.failed or self.passed else ()
-        return any(key in self.failed or key in self.passed for key in keys)
+        return any(is_within(version, keys) for keys in (self.failed, self.passed) if keys)

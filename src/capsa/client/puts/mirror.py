@@ -24,6 +24,7 @@ from capsa.client.puts.journal import Origin
 from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
 from capsa.client.puts.walk import by_part, open_folder
 from capsa.core.batches import batched
+from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.filenames import plain
@@ -60,8 +61,17 @@ class StoredFolder:
     it holds one listing for each level. Synchronous; it runs on a lane.
     """
 
-    def __init__(self, folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders = NO_BORDERS) -> None:
-        """Begin with a `folder` as `walk` does, with the same rules and borders."""
+    def __init__(
+        self,
+        folder: str,
+        prefix: str,
+        rules: Rules = NO_RULES,
+        *,
+        borders: Borders = NO_BORDERS,
+        former: Sequence[str] = (),
+    ) -> None:
+        """Begin with a `folder` as `walk` does, with the same rules and borders; it was moved from `former` paths."""
+        self._former = former
         self.folder = folder
         self.prefix = f"{prefix}{SEPARATOR}" if prefix else ""
         self._borders = borders
@@ -91,6 +101,10 @@ class StoredFolder:
         found = {key: self._look_up(key) for key in keys}
         return dict.fromkeys(found, LocalState.UNKNOWN) if self._mounts.have_changed() else found
 
+    def with_former(self, place: str) -> list[str]:
+        """Return the place of a missing file, and those that it had before the folder was moved."""
+        return [place, *(place.replace(f"\0{self._mounts.top.path}/", f"\0{path}/", 1) for path in self._former)]
+
     def _look_up(self, key: str) -> LocalState | str:
         if not self._levels:
             top = _Level(self._key, self.folder, self._mounts.top, self._rules)
@@ -111,7 +125,7 @@ class StoredFolder:
 
     def _is_excluded(self, here: _Level, rest: str) -> bool:
         """Whether the rules exclude a missing file, or a folder on the way to it."""
-        if not here.rules.levels:
+        if not here.rules.has_patterns:
             return False
         path = plain(f"{here.key}{SEPARATOR}"[len(self.prefix) :] + rest) if here.key else plain(rest)
         start = len(path) - len(plain(rest))
@@ -132,7 +146,7 @@ class StoredFolder:
             return here
         if not stat.S_ISDIR(found.st_mode) or self._borders.reason(found) is not None:
             return here
-        if above.rules.levels and above.rules.exclude(plain(key[len(self.prefix) :]), is_folder=True):
+        if above.rules.has_patterns and above.rules.exclude(plain(key[len(self.prefix) :]), is_folder=True):
             return here
         here.place = self._mounts.place(above.place, part, path, found.st_dev)
         return self._listed(here)
@@ -202,13 +216,20 @@ class FolderMirror:
         return self._files.remover.remove([view.key for view in views], expected=lambda held: held in expected)
 
     async def _compare(self, views: Sequence[KeyView]) -> KeyShare:
-        states = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, [view.key for view in views])
+        paths = {view.key: full_key(view.versions[0]) for view in views}
+        by_path = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, sorted(paths.values()))
+        states = {key: by_path[path] for key, path in paths.items()}
         missing = [
             (view, place)
             for view in views
             if isinstance(place := states[view.key], str) and not self._may_be_renamed(view)
         ]
-        origins = (Origin(view.key, version_id(one), place) for view, place in missing for one in self._placed(view))
+        origins = (
+            Origin(view.key, version_id(one), place)
+            for view, last in missing
+            for place in self.folder.with_former(last)
+            for one in self._placed(view)
+        )
         found = set[str]()
         for some in batched(origins, LIST_MAX):
             found |= await self._files.journal.came_from(some) | await self._files.journal.restored_to(some)

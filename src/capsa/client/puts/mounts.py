@@ -33,16 +33,19 @@ class Borders(Struct, frozen=True):
     """The folders of a tree that are not entered.
 
     `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems, `mounted` those of
-    capsa's own mounts; `device` is the only one that is entered, unless it is None. Without `caches`, folders that
-    are tagged as such are left out; with `specials`, fifos, sockets, devices and each `.capsaignore` are stored.
+    capsa's own mounts; `device` is the only one that is entered, unless it is None. With `specials`, as in a backup,
+    fifos, sockets, devices, each `.capsaignore` and folders of any mode are stored.
     """
 
     homes: Collection[FolderId] = frozenset()
     made_up: Collection[int] = frozenset()
     mounted: Collection[int] = frozenset()
     device: int | None = None
-    caches: bool = True
     specials: bool = False
+    tags: Sequence[str] = ()
+    """Of a folder that has such a file, only that file is stored. Each is `NAME` or `NAME:FIRST BYTES`."""
+    size_max: int | None = None
+    """Files with more bytes are skipped."""
 
     def reason(self, folder: os.stat_result) -> str | None:
         """Return why a folder is not entered: a `home`, the `kernel`'s, `stored` already, or a `mount`; else None."""
@@ -56,6 +59,8 @@ class Borders(Struct, frozen=True):
 
 
 NO_BORDERS: Final = Borders()
+CACHE_TAG: Final = "CACHEDIR.TAG:Signature: 8a477f597d28d172789f06886806bc55"
+"""By the Cache Directory Tagging Specification."""
 
 
 def made_up_devices() -> frozenset[int]:

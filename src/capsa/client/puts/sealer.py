@@ -149,7 +149,7 @@ class SecondReading:
         if self._read == stop < self._size:
             return True
         if self._hasher.digest() != self._digest:
-            raise ChangedError("It changed while it was read.", "Try again when no program writes to it.")
+            self._source.note_change()
         return False
 
 

@@ -13,6 +13,7 @@ from typing import Final, Protocol
 from blake3 import blake3
 from msgspec import Struct
 
+from capsa.client.files.disk_paths import open_unnoticed
 from capsa.client.files.extended import Target, get_extended
 from capsa.core.files.attributes import ACCESS_ACL, without_acl
 from capsa.core.files.filenames import spell_target
@@ -22,6 +23,8 @@ from capsa.errors import ChangedError, RefusedError, UsageError, from_os_error
 STEP_SIZE: Final = 16 * 1024 * 1024
 """Bytes that are read for a digest in one job; a command can be interrupted between two jobs."""
 READ_SIZE: Final = 1024 * 1024
+BLOCK_SIZE: Final = 512
+"""The unit of `st_blocks`."""
 _SECOND_NS: Final = 1_000_000_000
 RACY_NS: Final = 60 * _SECOND_NS
 """How long a file may go on changing without new times.
@@ -89,6 +92,20 @@ class Source:
     """As it was opened; None if there is none by which a later reading could be recognised."""
     growing = False
     """Whether more than `size` bytes were there at the end: then a second reading must give the same."""
+    is_mostly_holes = False
+    on_change: Callable[[], None] | None = None
+    """If set, a change during the reading is no error: this is called, and the bytes count as they were read."""
+
+    def note_change(self, name: object = "It") -> None:
+        """Handle a change during the reading: call `on_change`, or else raise `ChangedError`."""
+        if self.on_change is None:
+            raise ChangedError(f"{name} changed while it was read.", "Try again when no program writes to it.")
+        self.fingerprint = None
+        self.on_change()
+
+    def skip_hole(self, size: int) -> bool:
+        """Pass over the next `size` bytes if they all lie in a hole, and so are zeros; return whether they did."""
+        return False
 
     def read_into(self, buffer: memoryview) -> int:
         """Fill the buffer, and return how many bytes came: fewer than its length only at the end.
@@ -122,6 +139,7 @@ class ResumedSource(Source):
         self._source = source
         self._head = head
         self._ended = ended
+        self.on_change = source.on_change
         self.size, self.mtime_ns, self.mode, self.fingerprint = (
             source.size,
             source.mtime_ns,
@@ -134,8 +152,11 @@ class ResumedSource(Source):
         buffer[:count], self._head = self._head[:count], self._head[count:]
         if count < len(buffer) and not self._ended:
             count += self._source.read_into(buffer[count:])
-        self.growing = self._source.growing
+        self.growing, self.fingerprint = self._source.growing, self._source.fingerprint
         return count
+
+    def skip_hole(self, size: int) -> bool:
+        return not self._head and self._source.skip_hole(size)
 
     def read_again(self, buffer: memoryview, offset: int) -> int:
         return self._source.read_again(buffer, offset)
@@ -163,7 +184,7 @@ class FileSource(Source):
         try:
             # Without O_NONBLOCK, opening a FIFO would wait for a writer.
             flags = os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC
-            descriptor = os.open(path, flags if follow else flags | os.O_NOFOLLOW)
+            descriptor = open_unnoticed(path, flags if follow else flags | os.O_NOFOLLOW)
         except OSError as error:
             raise from_os_error(error, f"{path} cannot be read") from error
         self._before = os.fstat(descriptor)
@@ -175,6 +196,19 @@ class FileSource(Source):
         self._file = FileIO(descriptor)
         self.size = self._before.st_size
         self._describe(self._before, descriptor)
+        self._hole_size = self.size - self._before.st_blocks * BLOCK_SIZE
+        self.is_mostly_holes = 2 * self._hole_size > self.size
+
+    def skip_hole(self, size: int) -> bool:
+        if self._hole_size < size:
+            return False
+        try:
+            data = self._file.seek(self._read, os.SEEK_DATA)
+        except OSError as error:  # ENXIO: no data follows
+            data = self._before.st_size if error.errno == errno.ENXIO else self._read
+        is_hole = min(data, self._before.st_size) >= self._read + size
+        self._read = self._file.seek(self._read + size * is_hole)
+        return is_hole
 
     def read_into(self, buffer: memoryview) -> int:
         try:
@@ -205,7 +239,7 @@ class FileSource(Source):
         if self.growing:
             self.fingerprint = None
         elif not whole or more or _looks(after) != _looks(before):
-            raise ChangedError(f"{self._path} changed while it was read.", "Try again when no program writes to it.")
+            self.note_change(self._path)
 
     def close(self) -> None:
         self._file.close()
@@ -223,7 +257,8 @@ class LinkSource(Source):
     def __init__(self, path: Path) -> None:
         try:
             found = path.lstat()
-            target = os.fsencode(path.readlink()) if stat.S_ISLNK(found.st_mode) else None
+            # Not `Path.readlink`, which drops a final slash and a leading `./`.
+            target = os.readlink(os.fsencode(path)) if stat.S_ISLNK(found.st_mode) else None  # noqa: PTH115
         except OSError as error:
             raise from_os_error(error, f"{path} cannot be read") from error
         if target is None:

@@ -10,9 +10,9 @@ from blake3 import blake3
 from msgspec import Struct, field
 
 from capsa.client.files.disk_paths import part_of
-from capsa.client.puts.exclusions import IGNORE_FILE, Rules
+from capsa.client.puts.exclusions import IGNORE_FILE, NO_RULES, Rules
 from capsa.client.puts.mounts import Borders
-from capsa.client.puts.walk import Skipped, is_cache, open_folder, reason_to_skip
+from capsa.client.puts.walk import Skipped, find_tag, open_folder, reason_to_skip
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR
 from capsa.errors import CapsaError
@@ -39,15 +39,16 @@ def read_tree_status(folder: str, prefix: str, rules: Rules, borders: Borders) -
     try:
         while ahead:
             path, within, above = ahead.pop()
-            with open_folder(path, above, plain(within), follow=not within) as (entries, here, status):
-                if within and not borders.caches and is_cache(path, entries):
-                    tree.skipped.append(Skipped(f"{prefix}{SEPARATOR}{within}", "cache"))
-                    continue
+            with open_folder(path, above, plain(within), follow=not within) as listing:
+                entries, here, status = listing
+                if within and (tag := find_tag(path, entries, borders.tags)):
+                    tree.skipped.append(Skipped(f"{prefix}{SEPARATOR}{within}", tag.reason))
+                    entries, here = {tag.name: entries[tag.name]}, NO_RULES
                 found = {".": status}
                 for name, entry in sorted(entries.items()):
                     inside = f"{within}{SEPARATOR}{part_of(name)}" if within else part_of(name)
                     is_folder = entry.is_dir(follow_symlinks=False)
-                    if here.levels and here.exclude(plain(inside), is_folder=is_folder) and name != IGNORE_FILE:
+                    if here.has_patterns and here.exclude(plain(inside), is_folder=is_folder) and name != IGNORE_FILE:
                         continue
                     if (what := reason_to_skip(name, status := entry.stat(follow_symlinks=False), borders)) is not None:
                         tree.skipped.append(Skipped(f"{prefix}{SEPARATOR}{inside}", what))

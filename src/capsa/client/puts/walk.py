@@ -5,32 +5,34 @@ Symbolic links are stored, never followed. A file that cannot be stored is repor
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from capsa.client.files.disk_paths import name_of, part_of, status_of
+from capsa.client.files.disk_paths import name_of, open_unnoticed, part_of, status_of
 from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
-from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
+from capsa.client.puts.mounts import CACHE_TAG, NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
 from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource, SpecialSource
-from capsa.core.files.attributes import SPECIAL_KINDS
+from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import plain, spell_exactly
-from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
+from capsa.core.files.long_keys import anchor_of, is_deep, shorten
+from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX, UNFINISHED
 from capsa.errors import CapsaError, UsageError, from_os_error
 
-_CACHE_TAG: Final = "CACHEDIR.TAG"
-_CACHE_SIGNATURE: Final = b"Signature: 8a477f597d28d172789f06886806bc55"
-"""What such a file begins with, by the Cache Directory Tagging Specification."""
+_SURELY_SHORT: Final = 256
+"""Characters of a path that every system takes."""
 _LISTING: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _READING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -39,7 +41,8 @@ class Skipped(Struct, frozen=True):
     """Something in the tree that is not stored, which is no failure.
 
     `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
-    `Borders`: a `home` of capsa, one of the `kernel`, a `mount`, or a `cache`.
+    `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`; a `large` file; or the content of a folder that
+    is a `cache`, or `tagged` otherwise.
     """
 
     key: str
@@ -84,24 +87,67 @@ def folder_id(path: Path) -> FolderId | None:
     return None if found is None else (found.st_dev, found.st_ino)
 
 
-def walk(folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders = NO_BORDERS) -> Iterator[Found]:
+class ListedFolders:
+    """The folders that walks have listed. A further walk enters only those that have changed since, and new ones."""
+
+    def __init__(self) -> None:
+        self._stamps: dict[str, tuple[int, int] | None] = {}
+        self._unchanged = set[str]()
+
+    def note(self, path: str, status: os.stat_result) -> None:
+        """Note the status that a folder had before it was listed."""
+        self._stamps[path] = status.st_ino, status.st_ctime_ns
+
+    def find_changes(self) -> bool:
+        """Prepare a further walk; return whether a name came or went in any folder."""
+        self._unchanged, has_changed = set(self._stamps), False
+        for path, stamp in self._stamps.items():
+            status = status_of(path)
+            if (now := status and (status.st_ino, status.st_ctime_ns)) != stamp:
+                self._stamps[path], has_changed = now, True
+                self._unchanged.difference_update((path, *folders_of(path)))
+        return has_changed
+
+    def is_unchanged(self, path: str) -> bool:
+        """Whether `find_changes` found none in a folder or below it."""
+        return path in self._unchanged
+
+
+def walk(
+    folder: str,
+    prefix: str,
+    rules: Rules = NO_RULES,
+    *,
+    borders: Borders = NO_BORDERS,
+    listed: ListedFolders | None = None,
+    on_enter: Callable[[str], None] = lambda path: None,
+) -> Iterator[Found]:
     """Yield everything in a folder, under keys that begin with `prefix` (empty: with nothing), folder by folder.
 
     Jobs come in the order of their keys, except that an empty folder comes where its files would. `folder` itself may
     be a link. Each folder has a job, too, for its time and permissions, unless its key would be empty. A folder with
     only excluded or skipped files is stored as an empty one. A `.capsaignore` that cannot be read is reported, and
     nothing of its folder is stored, since that may include what should be excluded. Folders outside the `borders` are
-    skipped. Holds one listing for each level of the tree.
+    skipped. Holds one listing for each level of the tree. `on_enter` gets the path of each folder before it is listed.
     """
-    return _Walk(borders, Mounts(folder), len(prefix) + 1 if prefix else 0).run(folder, prefix, rules)
+    return _Walk(borders, Mounts(folder), len(prefix) + 1 if prefix else 0, listed, on_enter).run(folder, prefix, rules)
 
 
 class _Walk:
-    def __init__(self, borders: Borders, mounts: Mounts, start: int) -> None:
+    def __init__(
+        self,
+        borders: Borders,
+        mounts: Mounts,
+        start: int,
+        listed: ListedFolders | None,
+        on_enter: Callable[[str], None],
+    ) -> None:
         """Begin a walk; `start` is where in a key the path within the tree begins."""
         self._borders = borders
         self._mounts = mounts
         self._start = start
+        self._known = listed
+        self._on_enter = on_enter
         self._attributes = AttributeReader()
         self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
 
@@ -115,14 +161,16 @@ class _Walk:
                 continue
             part = entry.order.removesuffix(SEPARATOR)
             key = here.key_of(part)
-            if (error := _fault(key, entry.name)) is not None:
+            if (error := _fault(key, entry.name, self._start)) is not None:
                 yield Stored(key, error=error)
             elif stat.S_ISDIR(entry.mode):
                 path = here.path_of(entry.name)
+                if self._known and self._known.is_unchanged(path):
+                    continue
                 place = self._mounts.place(here.place, part, path, entry.fingerprint.device)
                 yield from self._enter(path, key, here.rules, place, here.place.text_of(part))
             else:
-                yield _job(here.path_of(entry.name), key, entry, here.place.text_of(part))
+                yield named_exactly(_job(here.path_of(entry.name), key, entry, here.place.text_of(part)))
 
     def _enter(
         self, path: str, key: str, rules: Rules, place: FolderPlace | None, found_at: str = ""
@@ -130,6 +178,7 @@ class _Walk:
         """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top."""
         here = _Folder(path, key, rules, place or self._mounts.top, iter(()))
         reported: list[Skipped | Stored] = []
+        self._on_enter(path)
         try:
             entries = self._listed(here, reported, follow=place is None)
         except CapsaError as error:
@@ -141,20 +190,27 @@ class _Walk:
             self._open.append(here)
         if here.fingerprint is None:
             return
-        if here.fingerprint.mode == UNFINISHED:  # neither its mode nor its emptiness is meant
+        if here.fingerprint.mode == UNFINISHED and not self._borders.specials:  # left by an interrupted `get -r`
             yield from [Skipped(key, "part")] if key and not entries else []
-        elif key and (entries or not any(isinstance(line, Stored) for line in reported)):
-            opener = partial(FolderSource, Path(path))
-            yield Job(key, opener, 0, True, here.fingerprint, bool(entries), found_at, here.attributes, path, True)
+            return
+        has_unread = any(isinstance(line, Stored) for line in reported)
+        if key and (entries or self._borders.specials or not has_unread):
+            opener, is_metadata = partial(FolderSource, Path(path)), bool(entries or has_unread) and not is_deep(key)
+            job = Job(key, opener, 0, True, here.fingerprint, is_metadata, found_at, here.attributes, path, True)
+            yield named_exactly(job)
 
     def _listed(self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool) -> list[_DirEntry]:
         """Return the entries to store of a folder, in order; raise `CapsaError` if it cannot be listed."""
         with open_folder(here.path, here.rules, plain(here.key[self._start :]), follow=follow) as listing:
             entries, here.rules, status = listing
-            if not (follow or self._borders.caches) and is_cache(here.path, entries):
-                reported.append(Skipped(here.key, "cache"))
-                return []
-            here.fingerprint, here.attributes = self._attributes.read(here.path_of("."), status)
+            if self._known:
+                self._known.note(here.path, status)
+            if not follow and (tag := find_tag(here.path, entries, self._borders.tags)):
+                reported.append(Skipped(here.key, tag.reason))
+                entries, here.rules = {tag.name: entries[tag.name]}, NO_RULES
+            here.fingerprint, here.attributes = self._attributes.read(
+                here.path_of(".") if follow else here.path, status
+            )
             return sorted(_distinct(self._chosen(here, entries.values(), reported)))
 
     def _chosen(
@@ -167,24 +223,27 @@ class _Walk:
             key = here.key_of(name)
             is_needed = self._borders.specials and name == IGNORE_FILE  # by a restore, to spare what it excludes
             if (
-                here.rules.levels
+                here.rules.has_patterns
                 and here.rules.exclude(plain(key[self._start :]), is_folder=is_folder)
                 and not is_needed
             ):
                 continue
             try:
                 status = found.stat(follow_symlinks=False)
+                if len(path := here.path_of(found.name)) >= _SURELY_SHORT:
+                    os.lstat(path)  # raises if the system takes no path of this length
             except FileNotFoundError:
                 continue  # removed meanwhile
             except OSError as error:
-                failure = from_os_error(error, f"{shown(here.path_of(found.name))} cannot be read")
+                hint = "Rename it, or exclude it." if error.errno == errno.ENAMETOOLONG else ""
+                failure = from_os_error(error, f"{shown(here.path_of(found.name))} cannot be read", hint)
                 reported.append(Stored(key, error=failure))
                 continue
             if (what := reason_to_skip(found.name, status, self._borders)) is not None:
                 reported.append(Skipped(key, what))
                 continue
             order = name + SEPARATOR if stat.S_ISDIR(status.st_mode) else name
-            yield _DirEntry(order, found.name, status.st_mode, *self._attributes.read(here.path_of(found.name), status))
+            yield _DirEntry(order, found.name, status.st_mode, *self._attributes.read(path, status))
 
 
 def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str | None:
@@ -193,18 +252,32 @@ def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str |
         return "part"
     if stat.S_ISDIR(status.st_mode):
         return borders.reason(status)
+    if borders.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > borders.size_max:
+        return "large"
     return None if borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
 
 
-def is_cache(folder: str, names: Container[str]) -> bool:
-    """Whether a folder with these entries is tagged as a cache."""
-    if _CACHE_TAG not in names:
-        return False
+class FoundTag(NamedTuple):
+    name: str
+    reason: str
+    """Why the rest of its folder is `Skipped`."""
+
+
+def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTag | None:
+    """Return the first of the `Borders.tags` that a folder with these entries has."""
+    for tag in tags:
+        name, _, header = tag.partition(":")
+        if name in names and (not header or _begins_with(Path(folder, name), os.fsencode(header))):
+            return FoundTag(name, "cache" if tag == CACHE_TAG else "tagged")
+    return None
+
+
+def _begins_with(path: Path, header: bytes) -> bool:
     try:
-        with os.fdopen(os.open(Path(folder, _CACHE_TAG), _READING), "rb", buffering=0) as file:
-            return (
-                stat.S_ISREG(os.fstat(file.fileno()).st_mode) and file.read(len(_CACHE_SIGNATURE)) == _CACHE_SIGNATURE
-            )
+        if not stat.S_ISREG(path.lstat().st_mode):
+            return False
+        with os.fdopen(open_unnoticed(path, _READING), "rb", buffering=0) as file:
+            return file.read(len(header)) == header
     except OSError:
         return False
 
@@ -243,9 +316,25 @@ def _distinct(entries: Iterable[_DirEntry]) -> Iterable[_DirEntry]:
 
 
 def job_at(path: str, key: str, reader: AttributeReader) -> Job:
-    """Return the job for what is at a path, as a walk would find it; raises `OSError`."""
+    """Return the job for what is at a path, as a walk would find it, but for a folder's content; raises `OSError`."""
     status = os.lstat(path)
-    return _job(path, key, _DirEntry("", "", status.st_mode, *reader.read(path, status)), "")
+    if stat.S_ISDIR(status.st_mode):
+        attributes = reader.read(path, status)[1]
+        return named_exactly(Job(key, partial(FolderSource, Path(path)), 0, attributes=attributes, path=path))
+    return named_exactly(_job(path, key, _DirEntry("", "", status.st_mode, *reader.read(path, status)), ""))
+
+
+def named_exactly(job: Job) -> Job:
+    """Return a job with a key that a catalog takes, and with its exact name if that key does not have it."""
+    key = job.key
+    if job.path.isascii() and key.isascii() and len(key) <= KEY_SIZE_MAX:  # as nearly all are
+        return job
+    names = Path(job.path).parts or ("",)
+    if (short := shorten(key)) != key:
+        name = SEPARATOR.join(names[-1 - key.count(SEPARATOR, len(anchor_of(key))) :])
+    elif part_of(name := names[-1]) != last_part(key) or name == name_of(last_part(key)):
+        return job
+    return replace(job, key=short, attributes=with_name(job.attributes, os.fsencode(name)))
 
 
 def _job(path: str, key: str, entry: _DirEntry, place: str) -> Job:
@@ -260,12 +349,12 @@ def _job(path: str, key: str, entry: _DirEntry, place: str) -> Job:
     )
 
 
-def _fault(key: str, name: str) -> UsageError | None:
+def _fault(key: str, name: str, start: int) -> UsageError | None:
     """Return why something cannot be stored under this key; None if it can. Most keys are plain, and checked fast."""
     if key.isascii() and key.isprintable() and len(key) <= KEY_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
         return None
     try:
-        check_put_key(key)
+        check_put_key(shorten(key) if len(anchor_of(key)) >= start else key)  # an anchor must lie in the tree
     except UsageError as error:
         return UsageError(error.message, "Rename it, or exclude it.")
     return None
@@ -280,7 +369,7 @@ def open_folder(
     `within` is where it lies in the tree. Raises `CapsaError` if it, or that file, cannot be read.
     """
     try:
-        descriptor = os.open(path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
+        descriptor = open_unnoticed(path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
         try:
             status = os.fstat(descriptor)
             with os.scandir(descriptor) as found:
@@ -297,7 +386,7 @@ def open_folder(
 def _rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules:
     where = shown(f"{path.rstrip(os.sep)}{os.sep}{IGNORE_FILE}")
     try:
-        with os.fdopen(os.open(IGNORE_FILE, _READING, dir_fd=descriptor), "rb") as file:
+        with os.fdopen(open_unnoticed(IGNORE_FILE, _READING, dir_fd=descriptor), "rb") as file:
             if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
                 raise UsageError(f"{where} is not a file.", "Rename it: only a list of patterns may have this name.")
             content = file.read(IGNORE_SIZE_MAX + 1)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -16,7 +16,7 @@ from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.entries import Dot, VersionEntry, order_of
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import Gather, Gathered
@@ -26,7 +26,7 @@ from capsa.core.files.pages import parse_root
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
+from capsa.core.snapshots.listing import LISTING, UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import (
     BATCH_SIZE,
     VERSION,
@@ -42,8 +42,7 @@ from capsa.errors import LostConnectionError, NotFoundError, UnknownKindError, U
 
 FOLDER: Final = ".capsa-snapshots"
 """Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
-LISTING: Final = NodeId(bytes(32))
-"""Stands for the device that wrote a listing."""
+_OVERLAY: Final = NodeId(bytes(31) + b"\1")
 _IN_MEMORY: Final = bytes(32)
 """A key for pages that are never stored."""
 
@@ -104,7 +103,11 @@ class StoredSnapshot(Struct, frozen=True):
 
     @property
     def displaces(self) -> bool:
-        return self.run is not None and not self.partial
+        return self.run is not None and not self.imported
+
+    @property
+    def imported(self) -> bool:
+        return bool(self.run and self.run.imported)
 
 
 class UnreadableSnapshot(StoredSnapshot, frozen=True):
@@ -132,6 +135,22 @@ def by_number(snapshot: StoredSnapshot) -> int:
 def open_snapshot(link: HomeLink, snapshot: StoredSnapshot, pages: dict[BlockId, Page] | None = None) -> Contents:
     """Return what a snapshot shows; `pages` is a cache to share with others."""
     return Contents(link, {LISTING: snapshot.record.listing}, pages)
+
+
+def open_entries(link: HomeLink, entries: Iterable[VersionEntry], beneath: Contents | None = None) -> Contents:
+    """Return versions as a listing that is stored nowhere, together with what the contents `beneath` show."""
+    writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
+    for entry in sorted(entries, key=order_of):
+        writer.add(entry)
+    roots = {_OVERLAY: writer.finish(), **(beneath.roots if beneath else {})}
+    made = {page.id: page.block for page in writer.take_pages()}
+    return Contents(link, roots, made={**made, **(beneath.made if beneath else {})})
+
+
+async def open_remains(link: HomeLink, snapshot: StoredSnapshot) -> Contents:
+    """Return what the readable pages of a damaged snapshot show."""
+    pages = await ListingPages.read(link, [snapshot.record.listing])
+    return open_entries(link, [version async for version, _ in pages.versions()])
 
 
 async def open_snapshots(

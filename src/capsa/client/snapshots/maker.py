@@ -101,11 +101,13 @@ class SnapshotService:
         *,
         run: RunRecord | None = None,
         shown: Shown = current_of,
+        past: tuple[Contents, int] | None = None,
     ) -> StoredSnapshot:
         """Make a snapshot of all that lies under a key, of everything if that is empty.
 
         It shows what is stored now or, if an `earlier` one is given, what that shows. That of a `run` over a folder has
-        only the versions that are `shown`. One that is shared has no attributes.
+        only the versions that are `shown`. One that is shared has no attributes. An imported one shows the contents
+        of its `past`, and is dated by that Unix time.
         """
         await self._forgetter.tidy()
         contents: Contents = await self._recorder.contents()
@@ -121,12 +123,14 @@ class SnapshotService:
         before = _last_of(found, prefix)
         run = earlier.run if earlier and name != SHARED else run
         record = self._begin(prefix, name, found).made_by(self._recorder.owner.device, run)
-        is_catalog = earlier is None and shown is current_of and name != SHARED
+        if earlier is not None:
+            past = open_snapshot(self._recorder.link, earlier), earlier.created
+        is_catalog = past is None and shown is current_of and name != SHARED
         seen = self._seen(prefix, before.record if before else None) if is_catalog else b""
         if seen and (await glance_at_summary(self._recorder.link)).suspects_loss:
             seen = b""  # no leaf is taken over unread
-        if earlier is not None:
-            contents, record = open_snapshot(self._recorder.link, earlier), replace(record, created=earlier.created)
+        if past is not None:
+            contents, record = past[0], replace(record, created=past[1])
         changed, now_seen = await find_changed(contents, seen)
         begun = await self._files.write(record)
         try:

@@ -16,20 +16,23 @@ from capsa.core.snapshots.runs import Tally
 
 
 def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
-    """Sort snapshots: those of runs in the order of these, whatever the clocks did; then the others."""
-    return sorted(snapshots, key=lambda one: (one.run.lamport if one.run else -1, one.created, one.number))[::-1]
+    """Sort snapshots: those of runs in the order of these, whatever the clocks did; then others; then imported ones."""
+    return sorted(
+        snapshots, key=lambda one: (not one.imported, one.run.lamport if one.run else -1, one.created, one.number)
+    )[::-1]
 
 
-async def count_changes(before: Contents, now: Contents, folder: str, shown: Shown) -> Tally:
+async def count_changes(before: Contents, now: Contents, folder: str, shown: Shown, *, verbose: bool = False) -> Tally:
     """Compare what a snapshot showed of a folder with the versions that are `shown` by the next one."""
-    tally, olds = Tally(), _in_order(before, folder)
+    tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder)
     old = await anext(olds, None)
 
     async def pass_old(*, is_gone: bool) -> None:
         nonlocal old
         assert old is not None
         tally.files += not old.is_folder_metadata
-        tally.gone += is_gone and not old.is_folder_metadata
+        if is_gone and not old.is_folder_metadata:
+            tally.add(old.key, "gone")
         old = await anext(olds, None)
 
     def counted(view: KeyView) -> Sequence[VersionEntry]:
@@ -41,10 +44,11 @@ async def count_changes(before: Contents, now: Contents, folder: str, shown: Sho
         while old is not None and _place(old) < _place(new):
             await pass_old(is_gone=True)
         if old is None or _place(old) != _place(new):
-            tally.new += not new.is_folder_metadata
+            if not new.is_folder_metadata:
+                tally.add(new.key, "new")
             continue
         if content_of(old) != content_of(new):
-            tally.changed += 1
+            tally.add(new.key, "changed")
         elif attributes_of(old) != attributes_of(new) or (old.root_key != new.root_key and not new.is_folder_metadata):
             tally.touched += 1
         await pass_old(is_gone=False)

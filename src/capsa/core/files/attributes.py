@@ -6,6 +6,7 @@ POSIX ACLs are extended attributes in the layout of Linux (`posix_acl_xattr.h`);
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from enum import IntEnum
 from struct import Struct as Layout
 from typing import Annotated, Final
@@ -29,6 +30,8 @@ _SETGID: Final = 0o2000
 _ACL_HEADER_SIZE: Final = 4
 _ACL_ENTRY: Final = Layout("<HHI")
 _NAMED_MAX: Final = 8
+_FOUR_FIELDS: Final = b"\x94"
+"""How MessagePack begins attributes without a name."""
 _Id = Annotated[int, Meta(ge=0, le=2**32 - 1)]
 _Number = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 
@@ -82,6 +85,9 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
     @classmethod
     def parse(cls, encoded: Buffer) -> Attributes:
         """Read what `encode` returned; raises `FormatError`."""
+        if encoded[:1] != _FOUR_FIELDS:
+            with suppress(FormatError):
+                return decode(NamedAttributes, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
         return decode(cls, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
 
     def encode(self) -> bytes:
@@ -108,7 +114,28 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
     @property
     def visible(self) -> Attributes:
         """Return those that a person sets; the others differ between copies of a file."""
-        return replace(self, rare=replace(self.extras, inode=0, sparse=False))
+        return Attributes(self.mode, self.user, self.group, replace(self.extras, inode=0, sparse=False))
+
+
+class NamedAttributes(Attributes, frozen=True, array_like=True, gc=False, kw_only=True):
+    """The attributes of an entry whose key does not have its exact name."""
+
+    name: Annotated[bytes, Meta(max_length=4096)]
+    """The name on the disk; for a shortened key, the path within its anchor (`capsa.core.files.long_keys`)."""
+
+
+def with_name(encoded: bytes, name: bytes) -> bytes:
+    """Return encoded attributes with an exact name."""
+    found = Attributes.parse(encoded)
+    return NamedAttributes(found.mode, found.user, found.group, found.rare, name=name).encode()
+
+
+def name_in(encoded: bytes) -> bytes:
+    """Return the exact name in encoded attributes; nothing if they have none."""
+    if encoded[:1] not in (b"", _FOUR_FIELDS):
+        with suppress(FormatError):
+            return found.name if isinstance(found := Attributes.parse(encoded), NamedAttributes) else b""
+    return b""
 
 
 def look_alike(one: bytes, other: bytes) -> bool:

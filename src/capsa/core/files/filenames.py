@@ -10,6 +10,7 @@ import re
 import unicodedata
 from typing import Final
 
+_NAME_SIZE_MAX: Final = 255
 _FIRST: Final = 0x10FE00
 SPELT_FIRST: Final = chr(_FIRST)
 """No character that spells a byte is lower."""
@@ -33,7 +34,8 @@ def spell(name: bytes) -> str:
         return text
     part = _ODD.sub(_spelt, text)
     normal = unicodedata.normalize("NFC", part)
-    return spell_exactly(name) if normal != part != text else normal
+    outgrows = normal != part and len(name) <= _NAME_SIZE_MAX < len(normal.encode())  # form C splits some letters
+    return spell_exactly(name) if outgrows or normal != part != text else normal
 
 
 def spell_exactly(name: bytes) -> str:

@@ -171,6 +171,16 @@ def folders_of(key: str) -> Iterator[str]:
         end = key.find(SEPARATOR, end + 1)
 
 
+def lies_in(key: str, folder: str) -> bool:
+    """Whether a key is that of a folder, or of anything below it."""
+    return f"{key}{SEPARATOR}".startswith(f"{folder}{SEPARATOR}")
+
+
+def overlap(one: str, other: str) -> bool:
+    """Whether either of two keys `lies_in` the other."""
+    return lies_in(one, other) or lies_in(other, one)
+
+
 def _too_long() -> UsageError:
     return UsageError(f"This key is longer than {KEY_SIZE_MAX} bytes.", "Use shorter folder or file names.")
 

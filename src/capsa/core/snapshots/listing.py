@@ -34,7 +34,7 @@ from capsa.core.encoding import encode
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import Kind
-from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 
 _CUTS: Final = 128
 """One item in so many ends a page. Where a larger page ends, a compact one does, too."""
@@ -47,6 +47,8 @@ _ENTRY_SIZE_MAX: Final = KEY_SIZE_MAX + 1024
 _NOTE_SIZE_MAX: Final = KEY_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
 
 
+LISTING: Final = NodeId(bytes(32))
+"""Stands for the device that wrote a listing."""
 UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
 """In place of the claim on a version whose blocks could not all be found out: the next snapshot tries it again."""
 

@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.entries import Count, Device, RemovalEntry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer, NodeId
@@ -21,6 +21,8 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 BATCH_SIZE: Final = 8
+_ADDED_TO_RUNS: Final = 3
+"""The last fields of a `RunRecord`, which capsa 0.3.0 does not have."""
 SHARED: Final = "shared"
 """The name of a snapshot that is made to share a folder. The cap ends when its file is written anew."""
 
@@ -63,7 +65,7 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
         """Read the content of such a file; raises `FormatError`."""
         for kind in (RepackedRecord, FolderSnapshotRecord, InheritedRecord):
             try:
-                return decode(kind, content, size_max=INLINE_SIZE_MAX, grows=True)
+                return decode(kind, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True)
             except FormatError:
                 continue
         return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
@@ -75,7 +77,8 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
         return self if maker == self.device else InheritedRecord(**msgspec.structs.asdict(self), maker=maker)
 
     def encode(self) -> bytes:
-        return encode(self)
+        run = getattr(self, "run", None)
+        return encode(msgspec.structs.replace(self, run=without_added(run, _ADDED_TO_RUNS)) if run else self)
 
 
 class InheritedRecord(SnapshotRecord, frozen=True, array_like=True, kw_only=True):

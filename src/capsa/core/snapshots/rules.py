@@ -7,8 +7,8 @@ Unlike restic:
 - Snapshots that are dated in the future, by a clock that was ahead, are all kept until that time, and no rule counts
   them. restic counts them, so that a week of a wrong clock costs a week of true days.
 - Snapshots that have a name are all kept, and no rule counts them: a person made them, or others have caps of them.
-- Complete backups are kept as if there were no other snapshots: none that is partial, or shows only what was stored,
-  takes their place.
+- Backups are kept as if there were no other snapshots: none that is imported, or shows only what was stored, takes
+  their place. The last complete backup is kept, and the last that has a clean version of a file that keeps changing.
 - The last runs are kept whatever their dates are, and so is the newest of the snapshots with the most copies: a backup
   that a full holder refused does not take the place of one that it has.
 - A pause that is longer than the time of `keep-within` does not count for it: maybe the clock jumped ahead, and restic
@@ -20,15 +20,17 @@ Unlike restic:
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, tzinfo
+from itertools import islice
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from capsa.core.files.names import overlap
 from capsa.core.snapshots.record import SHARED
-from capsa.core.snapshots.runs import PINNED
+from capsa.core.snapshots.runs import PINNED, RunRecord
 from capsa.core.snapshots.selector import Dated
 from capsa.core.text.quantities import join, means_minutes, parse_count, parse_duration, show_seconds
 from capsa.errors import UsageError
@@ -118,6 +120,7 @@ def apply_rules(
     computer: Callable[[S], bytes] = lambda snapshot: snapshot.device,
     run_order: Callable[[S], tuple[float, ...]] = _by_date,
     copies: Sequence[Mapping[str, int]] = (),
+    run_of: Callable[[S], RunRecord | None] = lambda snapshot: None,
 ) -> tuple[KeptSnapshot[S], ...]:
     """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule.
 
@@ -144,7 +147,11 @@ def apply_rules(
                     reasons[counted[place]].append(reason)
         for order in (run_order, _by_date):  # after a disk image was put back, only the dates are in order
             series = sorted(group, key=lambda index: order(snapshots[index]), reverse=True)
-            for place, reason in _kept_in_any_case(rules, [snapshots[index] for index in series], copies):
+            last_first = [snapshots[index] for index in series]
+            for place, reason in (
+                *_kept_in_any_case(rules, last_first, copies),
+                *_kept_as_clean(map(run_of, last_first)),
+            ):
                 reasons[series[place]] = reasons[series[place]] or [reason]
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
 
@@ -152,13 +159,22 @@ def apply_rules(
 def _kept_in_any_case(
     rules: KeepRules, last_first: Sequence[Dated], copies: Sequence[Mapping[str, int]]
 ) -> Iterator[tuple[int, str]]:
-    """Yield the places of the last runs and of the newest best-replicated snapshot, also among complete backups."""
+    """Yield the places of the last runs and of the newest best-replicated snapshot, also among backups alone."""
     backups = [place for place, one in enumerate(last_first) if one.displaces]
     yield from ((place, "last run") for place in (0, *backups[: max(1, rules.last)]))
     for estimate in copies:
         counts = [estimate[one.id] for one in last_first]
         for places in filter(None, (backups, list(range(len(counts))))):
             yield max(places, key=counts.__getitem__), "has the most copies"
+
+
+def _kept_as_clean(last_first: Iterable[RunRecord | None]) -> Iterator[tuple[int, str]]:
+    """Yield the places of the last complete run, and of the last clean version of each file that is marked now."""
+    runs = [(place, run) for place, run in enumerate(last_first) if run]
+    yield from [(place, "last complete") for place, run in runs if not run.failed][:1]
+    for key in runs[0][1].changing if runs else ():
+        clean = (place for place, run in runs if not any(overlap(key, other) for other in run.changing))
+        yield from ((place, "last clean version") for place in islice(clean, 1))
 
 
 def _spared(snapshot: Dated, now: float) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
@@ -12,9 +12,22 @@ from capsa.core.catalog.entries import Count
 PINNED: Final = "before a large change"
 """The name of a snapshot that is pinned: no rule of any release forgets one that has a name."""
 _LIST_SIZE_MAX: Final = 12 * 1024
+CHANGING_SIZE_MAX: Final = 6 * 1024
+"""Bytes of `RunRecord.changing`: all lists together must fit into one page."""
 _UPHEAVAL_FILES: Final = 20
 _UPHEAVAL_SHARE: Final = 10
 _NEARLY_NONE: Final = 20
+
+
+class RunFilters(Struct, frozen=True, array_like=True):
+    """What a run left out by other means than the patterns of gitignore(5). Grows."""
+
+    top: bytes
+    """The absolute path of the folder, with which the `listed` patterns were compared."""
+    listed: tuple[bytes, ...]
+    """The patterns of its exclude files."""
+    tags: tuple[bytes, ...]
+    size_max: Count | None
 
 
 class RunRecord(Struct, frozen=True, array_like=True):
@@ -36,14 +49,34 @@ class RunRecord(Struct, frozen=True, array_like=True):
     skipped: tuple[str, ...] = ()
     disks: tuple[str, ...] = ()
     whole: bool = True
+    changing: tuple[str, ...] = ()
+    """The files that changed while they were read, or folders that have such files."""
+    imported: bool = False
+    """Whether the folder is an older state, dated by the owner. Its files were never current, and `lamport` is 0."""
+    filters: RunFilters | None = None
+    """Set only if all exclusions had room. Such a run is not `whole`, since older releases do not know the filters."""
+
+    @property
+    def knows_exclusions(self) -> bool:
+        """Whether a restore can tell an extra file from one that the run left out."""
+        return self.whole or self.filters is not None
 
 
-def first_few(texts: Iterable[str]) -> tuple[str, ...]:
+def covering(keys: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
+    """Return some keys of one folder, in order. If they need more space, folders stand for the deepest of them."""
+    paths = {tuple(key.split("/")) for key in keys}
+    while len(taken := first_few(sorted(map("/".join, paths)), size_max)) < len(paths):
+        depth = max(map(len, paths))
+        paths = {path[: depth - 1] for path in paths}
+    return taken
+
+
+def first_few(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
     """Return as many of some keys or patterns as a list of a `RunRecord` has room for."""
     taken, size = [], 0
     for text in texts:
         size += len(text.encode(errors="replace")) + 3
-        if size > _LIST_SIZE_MAX:
+        if size > size_max:
             break
         taken.append(text)
     return tuple(taken)
@@ -62,6 +95,14 @@ class Tally(Struct):
     gone: int = 0
     touched: int = 0
     unshown: int = 0
+    changes: dict[str, str] | None = None
+    """If they were asked for: by key, whether a file is `new`, `changed` or `gone`."""
+
+    def add(self, key: str, what: Literal["new", "changed", "gone"]) -> None:
+        """Count a file."""
+        setattr(self, what, getattr(self, what) + 1)
+        if self.changes is not None:
+            self.changes[key] = what
 
     @property
     def differs(self) -> bool:

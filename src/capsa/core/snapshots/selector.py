@@ -54,6 +54,11 @@ def means_now(text: str) -> bool:
     return text.strip().lower() == "now"
 
 
+def means_latest(text: str) -> bool:
+    """Whether a text is a word for the newest snapshot."""
+    return text.strip().lower() in _LATEST
+
+
 def means_snapshot(text: str, snapshots: Sequence[Dated]) -> bool:
     """Whether a text is the id of a snapshot, or a word for the newest."""
     return text in _LATEST or bool(_with_id(text, snapshots))
@@ -76,7 +81,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     if not snapshots:
         raise NotFoundError("There are no snapshots yet.", "'capsa snapshot' makes one.")
     name = " ".join(text.split())
-    latest = name.lower() in _LATEST  # whatever snapshots are called
+    latest = means_latest(name)  # whatever snapshots are called
     named = _with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in (text, name)]
     until = None if named or latest else parse_moment(text, now, zone)
     if not named and until is None and not latest:

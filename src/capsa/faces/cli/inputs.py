@@ -1,9 +1,8 @@
-"""Read what a command was given: numbers, secrets that come by file or stdin, and descriptors that may wait."""
+"""Read what a command was given: numbers, and secrets that come by file or stdin."""
 
 from __future__ import annotations
 
 import os
-import select
 import sys
 from argparse import Namespace
 from pathlib import Path
@@ -24,7 +23,6 @@ _NEW_KEYS: Final = ("put", "backup")
 """Options and arguments that are keys, or patterns for them."""
 _STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit"))
 """Options of which one must be given: without any, stdin is read."""
-_AWAY: Final = b"!"
 
 
 def check_stdin(options: Namespace) -> None:
@@ -131,28 +129,3 @@ def _is_there(path: str) -> bool:
         return Path(path).exists()
     except (OSError, ValueError):
         return False
-
-
-class Wakeable:
-    """Reads a descriptor, and can be told, on another thread, to stop waiting for it."""
-
-    def __init__(self, descriptor: int) -> None:
-        self._descriptor = descriptor
-        self._door, self._bell = os.pipe()
-
-    def read(self, size: int, /) -> bytes:
-        """Wait for data and return at most `size` bytes; none at the end, or after `wake`."""
-        ready, _, _ = select.select([self._descriptor, self._door], [], [])
-        return b"" if self._door in ready else os.read(self._descriptor, size)
-
-    def is_ready(self, seconds: float) -> bool:
-        """Whether a read would not wait, or would not after so many seconds."""
-        return bool(select.select([self._descriptor, self._door], [], [], seconds)[0])
-
-    def wake(self) -> None:
-        """End a read that waits, and every later one, as if the input had ended."""
-        os.write(self._bell, _AWAY)
-
-    def __del__(self) -> None:
-        os.close(self._bell)
-        os.close(self._door)

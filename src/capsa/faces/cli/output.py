@@ -84,6 +84,10 @@ class Screen:
         if not self.quiet:
             remark(printable(conceal(text)))
 
+    def warn(self, text: str) -> None:
+        """Print a line on stderr, even with `--quiet`: the result is not what the user is likely to expect."""
+        remark(safe_line(conceal(text)))
+
     def complain(self, error: CapsaError, about: str = "") -> None:
         """Print what went wrong and what to do, on one line of stderr."""
         remark(f"{_label()}{safe_line(sentence(error, about))}")

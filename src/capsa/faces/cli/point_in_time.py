@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from capsa.api.catalog.lookup import view_now
 from capsa.api.home.connection import HomeConnection
-from capsa.core.files.names import Spellings, usual
+from capsa.core.files.names import Spellings, lies_in, usual
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen, and_more, one_line
 
@@ -51,7 +51,7 @@ async def view_at(when: str | None, context: HomeConnection, asked: Spellings, s
 
 def note_covered(asked: str, covered: Sequence[str], screen: Screen) -> None:
     """Say that snapshots show only some folders of what was asked for, if that is so."""
-    if covered:
+    if covered and not any(lies_in(asked.rstrip("/"), folder) for folder in covered):
         rest = one_line(asked.rstrip("/")) or "your files"
         screen.note(f"No snapshot of that time covers the rest of {rest}: only {', '.join(map(one_line, covered))}.")
 
@@ -70,3 +70,6 @@ def note_unread(snapshot: Snapshot, screen: Screen) -> None:
     if snapshot.unread:
         named = f"{one_line(snapshot.unread[0])}{and_more(len(snapshot.unread) - 1)}"
         screen.note(f"Not read then, so older or missing: {named}. 'capsa --json snapshots' lists them.")
+    if snapshot.changing:
+        named = f"{one_line(snapshot.changing[0])}{and_more(len(snapshot.changing) - 1)}"
+        screen.note(f"Changed while it was read, so possibly inconsistent: {named}.")

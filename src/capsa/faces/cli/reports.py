@@ -30,6 +30,8 @@ _SKIPPED: Final[Mapping[str, str]] = {
     "stored": "a mount of capsa",
     "mount": "another file system",
     "cache": "a cache, by its CACHEDIR.TAG",
+    "tagged": "by --exclude-if-present",
+    "large": "by --exclude-larger-than",
 }
 """What is skipped, for people, where its name does not say it."""
 

@@ -13,9 +13,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api import AsyncClient
-from capsa.api.backup.choice import describe_unasked
+from capsa.api.backup.choice import describe_flaws, describe_unasked
 from capsa.api.backup.visits import OnWait
 from capsa.api.results import Restoration
+from capsa.api.snapshots.listing import Snapshot
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import last_part
 from capsa.core.text.advice import plain_message
@@ -37,6 +38,8 @@ class RestoreJob(Struct, frozen=True):
     problem: str = ""
     waiting_for: tuple[str, ...] = ()
     """The names of the offline computers that a running job waits for."""
+    readable: Snapshot | None = None
+    """The newest backup that can be read in full, if the restored one cannot."""
 
     @property
     def is_active(self) -> bool:
@@ -131,18 +134,18 @@ class Restorations:
         )
         made = done.snapshot.created if done.snapshot else None
         notes = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
-        if done.continued:
+        if done.continued and done.newer:
             notes.append("This continued an unfinished restore. The backups that were made since were not used.")
         elif done.newer:
-            notes.append("The newest backup is not whole, so an earlier one was used.")
+            notes.append("The newest backup does not have it, or cannot be read, so an earlier one was used.")
         notes += [describe_unasked(done.unasked)] if done.unasked else []
-        if done.snapshot and done.snapshot.partial:
-            notes.append("Some files could not be read for this backup. Earlier days may have them.")
+        notes += describe_flaws(done.unread, done.changing)
         self._note(
             key,
             state="failed" if done.failed else "done",
             progress=Restoration(key, done.path, made, done.restored, done.size, done.files, done.size, done.failed),
             notes=tuple(notes),
+            readable=done.readable,
             problem=f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else "",
         )
 

@@ -51,7 +51,12 @@ def test_each_backup_makes_one_snapshot_of_the_folder_as_it_is(ann):
     second = ann.backup("--exclude", "sub")
     assert (second["new"], second["changed"], second["gone"]) == (1, 1, 2)
     assert len(ann.snapshots()) == 2
-    assert ann.keys("--at", second["snapshot"]["id"]) == {"docs/renamed", "docs/b", "docs/not/CACHEDIR.TAG"}
+    assert ann.keys("--at", second["snapshot"]["id"]) == {
+        "docs/renamed",
+        "docs/b",
+        "docs/not/CACHEDIR.TAG",
+        "docs/build/CACHEDIR.TAG",
+    }
     assert "docs/a" in ann.keys("--at", first.last["snapshot"]["id"]) - ann.keys()
 
 
@@ -86,9 +91,9 @@ def test_what_cannot_be_read_keeps_its_last_version_in_a_partial_snapshot(ann, m
         on_opening(patch, name, deny)
         partial = ann.backup("--keep-last", "1", code=1)["snapshot"]
     assert (partial["complete"], partial["partial"], partial["unread"]) == (False, True, [f"docs/{name}"])
-    done = ann.restore("docs", "-o", "default")
-    assert (done["snapshot"]["id"], done["newer"]["id"]) == (whole["id"], partial["id"])
-    ann.restore("docs", "-o", "out", "--at", partial["id"])
+    assert [one["id"] for one in ann.snapshots()] == [whole["id"], partial["id"]]
+    assert f"docs/{name} was not read" in ann("restore", "docs", "-o", "out", "--quiet", code=1).stderr
+    assert ann.restore("docs/a", "-o", "one")["snapshot"]["id"] == partial["id"]
     assert read("out/docs") == {
         "a": "later",
         "b": "b" if name == "b" else "later",
@@ -257,7 +262,7 @@ def test_the_first_command_may_make_the_folder_and_the_second_runs_even_if_it_fa
 def test_a_scheduled_run_takes_the_dump_that_was_just_written_and_tells_of_a_missing_folder(ann):
     ann.backup("--daily", "03:00", "--before", "echo x >> docs/dump || true", "--after", "echo $CAPSA_EXIT >> told")
     done = night(ann, quiet_s=3600.0)
-    assert (done.busy, ann("ls", "docs/dump", "--at", "latest").last["size"]) == (0, 4)
+    assert (done.failed, ann("ls", "docs/dump", "--at", "latest").last["size"]) == (0, 4)
     ann.backup("--daily", "03:00", "--before", "")
     ann.docs.rename("away")
     assert "cannot be read" in night(ann).problem
@@ -336,11 +341,6 @@ def test_the_words_of_other_tools_get_a_pointer(tmp_path, word, ours):
     assert f"'capsa {ours}'" in run(tmp_path, word).stderr
 
 
-@pytest.mark.gate
-def test_a_single_file_gets_a_pointer_to_put(ann):
-    assert "'capsa put'" in ann("backup", "docs/a", code=3).stderr
-
-
 @pytest.mark.full
 def test_a_pattern_that_matches_nothing_is_named_only_when_it_is_typed(ann):
     assert "matched nothing" in ann.text("backup", "docs", "--daily", "03:00", "--exclude", "*.tmp")
@@ -366,12 +366,17 @@ def test_a_folder_at_rest_gets_its_snapshot_without_a_look_at_each_file(ann, at_
     for _ in range(2):
         skipped, summary, made = ann("backup", "docs", "--exclude", "log", "--keep-last", "9").documents
     assert len(at_rest) == 1  # the rule was new
-    assert (skipped["key"], summary["backup"]["files"], summary["backup"]["unmatched"]) == ("docs/build", 3, [])
+    assert (skipped["key"], summary["backup"]["files"], summary["backup"]["unmatched"]) == ("docs/build", 4, [])
     ann("forget", "--keep-last", "1")
     ann("bin", "empty", "--yes")
     assert [one["id"] for one in ann.snapshots()] == [made["snapshot"]["id"]]
     ann.restore("docs", "-o", "out")
-    assert read("out/docs") == {"a": "a", "b": "b", "sub/c": "c"}
+    assert read("out/docs") == {
+        "a": "a",
+        "b": "b",
+        "sub/c": "c",
+        "build/CACHEDIR.TAG": read("docs/build")["CACHEDIR.TAG"],
+    }
 
 
 def rewritten_in_secret(ann):

@@ -102,7 +102,7 @@ def test_a_folder_that_vanishes_meanwhile_gets_no_snapshot_and_loses_nothing(ann
     restored("folder")
 
 
-def test_an_inner_disk_that_goes_meanwhile_displaces_no_complete_snapshot(ann, restored, back_up, monkeypatch):
+def test_an_inner_disk_that_goes_meanwhile_keeps_its_files(ann, restored, back_up, monkeypatch):
     folder = restored("disk")
     systems = {mount.point: "root" for mount in read_mounts() if mount.point == "/"} | {str(folder / "sub"): "usb"}
     write(folder, {"a": "later"})
@@ -111,8 +111,8 @@ def test_an_inner_disk_that_goes_meanwhile_displaces_no_complete_snapshot(ann, r
         on_opening(patch, "sub", lambda: systems.pop(str(folder / "sub"), None) and (folder / "sub" / "c").unlink())
         partial = back_up(folder, code=1).last["snapshot"]
     assert "disk/sub/c" in ann.keys("--at", partial["id"]) & ann.keys("disk/")
-    assert ann.restore("disk", "-o", ann.folder / "out")["newer"]["id"] == partial["id"]
-    assert read(ann.folder / "out" / "disk") == FILES
+    assert ann.restore("disk", "-o", ann.folder / "out", code=1)["unread"] == ["disk/sub"]
+    assert read(ann.folder / "out" / "disk") == FILES | {"a": "later"}
 
 
 def test_two_runs_at_once_take_turns(ann, restored, computer):

@@ -83,8 +83,15 @@ def test_delete_spares_what_was_excluded_or_unreadable_then(ann, monkeypatch):
     spared = {"sub/new.log": "", "sub/own": "", "sub/tmp/deep/x": "", "cache/x": "", "fresh/kept.log": ""}
     write(ann.docs, {**spared, "own": "", "sub/extra": "", "fresh/extra": ""})
     assert ann.restore("docs/sub", *FORCED[1:])["extra"] == [str(ann.docs / "sub" / "extra")]
-    assert ann.restore(*FORCED)["deleted"] == 2
-    assert read(ann.docs).keys() == {*AS_IT_WAS, *spared, ".capsaignore", "sub/.capsaignore", "closed/in"}
+    assert ann.restore(*FORCED, code=1)["deleted"] == 2
+    assert read(ann.docs).keys() == {
+        *AS_IT_WAS,
+        *spared,
+        ".capsaignore",
+        "sub/.capsaignore",
+        "closed/in",
+        "cache/CACHEDIR.TAG",
+    }
 
 
 @pytest.mark.full
@@ -162,9 +169,9 @@ def test_a_part_of_a_lost_folder_comes_back_behind_the_same_closed_doors(ann):
 def test_a_name_in_another_normal_form_does_not_stay_beside_the_restored_one(ann):
     write(ann.docs, {"cafe\u0301/menu": "good", "th\u00e9": "tea"})
     ann.backup()
-    write(ann.docs, {"cafe\u0301/menu": "garbled"})
+    write(ann.docs, {"cafe\u0301/menu": "garbled", "caf\u00e9/menu": "extra"})
     assert ann.restore(*FORCED)["deleted"] == 1
-    assert read(ann.docs) == AS_IT_WAS | {"caf\u00e9/menu": "good", "th\u00e9": "tea"}
+    assert read(ann.docs) == AS_IT_WAS | {"cafe\u0301/menu": "good", "th\u00e9": "tea"}
 
 
 @pytest.mark.full
@@ -413,8 +420,8 @@ def test_a_snapshot_in_place_of_the_folder_gets_the_right_command(ann):
 
 
 @pytest.mark.full
-def test_the_target_is_neither_stdout_nor_a_file(ann):
+def test_the_target_is_neither_a_stream_of_json_nor_a_file(ann):
     ann.backup()
-    assert "capsa get" in ann("restore", "docs/a", "-o", "-", code=2).stderr
+    assert "--json" in ann("restore", "docs/a", "-o", "-", code=2).stderr
     assert not (ann.folder / "-").exists()
     assert "docs/b is a file" in ann("restore", "docs/a", "-o", "docs/b", code=1).stderr

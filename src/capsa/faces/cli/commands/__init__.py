@@ -104,10 +104,9 @@ POINTERS: Final = {
 }
 """What users of restic and Borg type, and where that is here."""
 OPTION_POINTERS: Final = {
-    ("backup", "--exclude-file"): "a file named .capsaignore in the folder has the patterns",
+    ("backup", "--stdin-from-command"): "it is --as NAME --stdin-from COMMAND",
     ("backup", "--host"): "--as gives the folder a name of its own",
     ("backup", "--tag"): "'capsa snapshot FOLDER --name NAME' makes a snapshot with a name",
     ("restore", "--target"): "it is 'capsa restore FOLDER -o DIR'",
-    ("restore", "--include"): "name the file or folder itself: 'capsa restore FOLDER/FILE -o DIR'",
 }
 """The same for options, by command."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 import time
-from argparse import ArgumentParser, Namespace
+from argparse import REMAINDER, ArgumentParser, Namespace
 from collections.abc import Collection, Sequence
 from contextlib import nullcontext
 from shlex import quote
@@ -12,7 +13,7 @@ from typing import Any, Final, cast
 from msgspec.structs import asdict
 
 from capsa.api.backup.run import BackupSummary
-from capsa.api.files.put_run import PlannedFile, PutResult
+from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unattended import MEANING, NoWayError, check_unattended, choose_passphrase_file
 from capsa.api.results import FailedFile, StoredFile
@@ -20,6 +21,7 @@ from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
 from capsa.api.schedule.status import kept_folders
 from capsa.core.backups import FolderRecord, describe_schedule
+from capsa.core.files.names import last_part
 from capsa.core.schedule import LOCAL_COPY
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import describe_rules
@@ -34,7 +36,7 @@ from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.keys.prompts import ask_shown, somebody_is_there
 from capsa.faces.cli.losses import paragraphs
-from capsa.faces.cli.options import add_keys, expanded
+from capsa.faces.cli.options import TakesCommand, add_keys, expanded
 from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
 from capsa.faces.cli.reports import PutReport
@@ -44,31 +46,57 @@ from capsa.faces.cli.versions import show_copies
 EXPLANATION: Final = (
     "Stores what is new or changed, with owners, permissions and attributes, and makes one snapshot that shows the "
     "folder as it is. Without FOLDER, backs up all that have a schedule. The exit code is 0 if all is stored with all "
-    "copies, 4 if copies are still to come, and 1 if a file could not be read: then the snapshot is partial.\n\n"
+    "copies, 4 if copies are still to come, and 1 if a file could not be read: then the snapshot is partial. A "
+    "file that keeps changing is stored as it was read, and named.\n\n"
     "A folder that has become empty, or nearly, is refused: its disk may not be mounted. If over a tenth of the files, "
     "and more than twenty, went or changed, the snapshot before is pinned until you run 'capsa meant'. With --meant "
     "neither happens.\n\n"
     "--daily, --every and --watch also have the node back it up from now on, with the same options. A new schedule "
     "keeps 30 daily, 12 monthly and all yearly snapshots, unless --keep options are given.\n\n"
     "--before and --after are run by the shell, for each folder. If --before fails, nothing is stored. --after runs "
-    "in any case, with CAPSA_EXIT (0, 4 or 1) and CAPSA_SNAPSHOT in its environment."
+    "in any case, with CAPSA_EXIT (0, 4 or 1) and CAPSA_SNAPSHOT in its environment. A pipeline fails if any of its "
+    "commands fails.\n\n"
+    "--stdin-from backs up the output of a command as the file that --as names. It must come last: one word is run by "
+    "the shell, several are a program and its arguments. If the command fails or prints nothing, nothing is stored.\n\n"
+    "--time imports the folder as an older snapshot of the backup that --as names. It changes no current file and "
+    "forgets no snapshot; later keep rules judge it by its date."
 )
 EXAMPLES: Final = (
     ("capsa backup ~/Documents", "back up a folder now"),
     ("capsa backup ~/Documents --daily 03:00 --exclude '*.tmp'", "now, and every night"),
     ("capsa backup /srv/shop --every 6h --before 'pg_dump shop -f /srv/shop/db.sql'", "dump a database first"),
+    ("capsa backup --as shop.sql --daily 03:00 --stdin-from pg_dump shop", "back up a dump without a file"),
     ("capsa backup --list", "show the schedules"),
     ("capsa backup --stop Documents", "end one; its snapshots stay"),
 )
-_FLAGS: Final = ("one_file_system", "caches", "watch", "meant", "adopt", "dry_run")
-_VALUES: Final = ("exclude", "retain", "local_copy", "before", "after", "daily", "every")
+_FLAGS: Final = ("one_file_system", "caches", "watch", "meant", "adopt", "dry_run", "reread", "verbose")
+_VALUES: Final = (
+    "exclude",
+    "exclude_file",
+    "exclude_if_present",
+    "exclude_larger_than",
+    "time",
+    "retain",
+    "local_copy",
+    "before",
+    "after",
+    "daily",
+    "every",
+)
 
 
 def add_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
-    add("paths", nargs="*", metavar="FOLDER", help="folders (default: all that have a schedule)")
+    add("paths", nargs="*", metavar="FOLDER", help="folders or files (default: all that have a schedule)")
     add("--as", dest="key", metavar="KEY", help="store one folder under this name")
     add("--exclude", action="append", metavar="G", help="leave out matching files, as in .capsaignore")
+    add("--exclude-file", action="append", metavar="FILE", help="leave out what restic's patterns in this file match")
+    add("--exclude-if-present", action="append", metavar="NAME", help="leave out folders that have such a file")
+    add("--exclude-larger-than", metavar="SIZE", help="leave out larger files, such as 2GB or 500MiB")
+    add("--reread", action="store_true", help="read all files, also those that look unchanged")
+    add("--verbose", action="store_true", help="name each file that is new, changed or gone")
+    add("--time", metavar="TIME", help="import it as a snapshot of this time, such as '2024-03-01 22:08'")
+    add("--stdin-from", action=TakesCommand, nargs=REMAINDER, metavar="CMD", help="back up the output of a command")
     add("--one-file-system", action="store_true", help="leave out other file systems below a folder")
     add("--caches", action="store_true", help="also store folders that have a CACHEDIR.TAG")
     add("--copies", metavar="N", help="copies on other nodes (default: the network's)")
@@ -127,11 +155,16 @@ def _arguments(options: Namespace) -> BackupArguments:
         how["copies"] = whole_number(options.copies, "--copies")
     if keep := rules_of(options):
         how["keep"] = keep
+    if words := options.stdin_from:
+        if options.key is None:
+            raise UsageError("The output of a command needs a name.", "Give it with --as, before --stdin-from.")
+        how["stdin_from"] = words[0] if len(words) == 1 else shlex.join(words)
+        options.paths = [f"./{last_part(options.key.rstrip('/'))}"]
     if (options.list or options.stop or options.resume) and (how or options.key or options.list == bool(options.paths)):
         raise UsageError("--stop and --resume take folders, --list takes none, and neither takes other options.")
     if options.key is not None and len(options.paths) != 1:
         raise UsageError("--as is for one folder.", "Back them up one at a time.")
-    if not options.paths and how.keys() - {"dry_run"}:
+    if not options.paths and how.keys() - {"dry_run", "reread", "verbose"}:
         raise UsageError("These options need a folder.", "Name one, or leave them out to back up all as scheduled.")
     return cast(BackupArguments, how)
 
@@ -159,6 +192,8 @@ async def _back_up(
         def report(result: PutResult) -> None:
             if isinstance(result, StoredFile | FailedFile):
                 progress.end()
+            if isinstance(result, StoredDetails) and result.redated:
+                screen.warn(f"{result.key}: its time cannot be stored; the nearest possible time is used.")
             if not isinstance(result, StoredFile) and not (
                 isinstance(result, PlannedFile) and result.what == "unchanged"
             ):
@@ -171,6 +206,12 @@ async def _back_up(
             done = await backup(
                 connection, path, key, how, report=report, progress=progress, begin=progress.begin, on_busy=wait
             )
+    for name, what in done.changes.items():
+        screen.result(safe_line(f"{name}: {what}"))
+    for name in done.changing:
+        screen.warn(f"{name} changed while it was read. It is stored as it was read, which may be inconsistent.")
+    for warning in done.warnings:
+        screen.warn(warning)
     for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
     for line in _summary(connection, done, time.monotonic() - began, dry_run=dry_run):
@@ -190,9 +231,10 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
     if dry_run or done.snapshot is None:
         return [f"{done.key}: {counts}; up to {show_size(done.sent)} would be sent"]
     made = done.snapshot
+    kind = "Partial snapshot" if made.partial else "Imported snapshot" if made.imported else "Snapshot"
     lines = [
         f"{done.key}: {counts}; {show_size(done.sent)} sent in {seconds:.1f} s",
-        f"{'Partial snapshot' if made.partial else 'Snapshot'} {made.id[:ID_SHOWN]}: "
+        f"{kind} {made.id[:ID_SHOWN]}: "
         f"{count_of(made.files, 'file')}, {show_size(made.size)}"
         + (f"; {count_of(done.forgotten, 'older one')} forgotten" if done.forgotten else ""),
     ]
@@ -236,7 +278,7 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
         )
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired
-    notes += [done.left_undone] if done.left_undone else []
+    notes += [done.left_undone] if done.left_undone and done.left_undone not in done.warnings else []
     return notes + (node_notes(connection) if done.schedule else [])
 
 
@@ -250,7 +292,8 @@ async def _list(connection: HomeConnection, screen: Screen) -> None:
         screen.document(facts | (asdict(state) if state else {}) | {"keep": rule.forget})
         more = "stopped" if state is None else f"last {show_moment(last.timestamp())}" if last else "not yet backed up"
         problem = f": {state.problem}" if state and state.problem else ""
-        screen.result(safe_line(f"{rule.key}  {path_as_text(rule.folder)}  {when}; {more}{problem}"))
+        source = "(the output of a command)" if rule.stdin_from else path_as_text(rule.folder)
+        screen.result(safe_line(f"{rule.key}  {source}  {when}; {more}{problem}"))
     others = [one for one in (await list_backups(connection)).folders if one.state != "here"]
     for other in others:
         screen.document(other)

@@ -220,7 +220,7 @@ class FolderReport(Report):
         for what in file.lacking:
             first, more = self._lacking.get(what, (file.key or "", -1))
             self._lacking[what] = first, more + 1
-        if not file.is_counted:
+        if not file.is_counted and (self._each or not file.lacking):
             return
         self._files["unchanged" if file.unchanged else "new"] += 1
         self._size += file.size
@@ -242,7 +242,8 @@ class FolderReport(Report):
     def name_lacking(self) -> None:
         """Say what could not be restored, and of which files."""
         for what, (first, more) in self._lacking.items():
-            self._screen.note(one_line(f"Not restored: {what}, of {first}{and_more(more)}."))
+            others = " With --json, each is named." * bool(more and not self._each and not self._screen.json)
+            self._screen.warn(f"Not restored: {what}, of {first}{and_more(more)}.{others}")
 
     def sum_up(self, target: Path, seconds: float) -> None:
         """Print all of them in one line."""

@@ -19,8 +19,10 @@ EXPLANATION: Final = (
     "reports a risk: ransomware does that. It ends when you restore them, or run this command. Each of your computers "
     "has to be told, so that a thief at one of them cannot silence the others.\n\n"
     "It also lets the rules forget the snapshots that this computer's backups have pinned. The pinned snapshots of "
-    "other computers stay until you run it there, or forget them by their ids. With a FOLDER, it also acknowledges a "
-    "replaced computer's backup of that folder that was found too late to be restored."
+    "other computers stay until you run it there, or forget them by their ids. It ends the warning about files that "
+    "changed while a backup read them.\n\n"
+    "A replaced computer's last backup may turn up after an earlier one was restored. Name its FOLDER to confirm "
+    "that you have taken from it what you need."
 )
 EXAMPLES: Final = (
     ("capsa meant", "accept all removals and changes so far"),

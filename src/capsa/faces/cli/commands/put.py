@@ -20,6 +20,7 @@ from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sou
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import find_place, note_place
 from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
+from capsa.api.pipes import CommandOutput, Stdin
 from capsa.api.results import FailedFile, StoredFile
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import follow
@@ -38,7 +39,6 @@ from capsa.faces.cli.inputs import STDIN, whole_number
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, one_line
-from capsa.faces.cli.put_inputs import CommandOutput, Stdin
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 
@@ -192,6 +192,8 @@ async def _put(
                 report.add_afterwards(result, dry_run=options.dry_run)
         finally:
             report.sum_up()
+        for warning in sources.exclusions.warnings:
+            screen.warn(warning)
         for pattern in sources.exclusions.idle:
             screen.note(f"--exclude {pattern!r} matched nothing: check how it is written.")
     return report.exit

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.backup.choice import describe_unasked
-from capsa.api.backup.restore import SAVED, RestoreArguments, RestoreSummary, restore_folder
+from capsa.api.backup.choice import describe_flaws, describe_readable, describe_unasked
+from capsa.api.backup.restore import SAVED, dismiss_restore, restore_folder
+from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
+from capsa.api.backup.restore_tar import restore_as_tar
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile
@@ -25,18 +29,23 @@ from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys, expanded
-from capsa.faces.cli.output import Screen, and_more, path_as_text, safe_line
-from capsa.faces.cli.point_in_time import add_at, name_snapshot, note_covered, note_unread
+from capsa.faces.cli.outlets import DASH, open_stdout
+from capsa.faces.cli.output import Screen, and_more, is_terminal, path_as_text, safe_line
+from capsa.faces.cli.point_in_time import add_at, name_snapshot, note_covered
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Brings back the newest complete snapshot, or the one of --at, with links, times, permissions, owners and "
-    "attributes. With -o DIR it lands in DIR/NAME. In a folder that exists, only what differs is fetched; run an "
-    "interrupted restore again to continue. The computers that hold the copies need not be online together: each "
+    "Brings back the newest backup, or the one of --at, with links, times, permissions, owners and attributes. With "
+    "-o DIR it lands in DIR/NAME, with --into DIR in DIR itself; -o - writes a tar stream. The exit code is 1 if a "
+    "file fails, or if the backup could not read one properly; each is named.\n\n"
+    "In a folder that exists, only what differs is fetched. Run an interrupted restore again to continue with the same "
+    "snapshot. Until it is finished or dismissed, backups keep the files that are still missing. "
+    "The computers that hold the copies need not be online together: each "
     "run fetches all that is reachable, and --wait continues whenever another one is back.\n\n"
     "Files that differ are replaced only with --overwrite. Extra files are named, and deleted only with --delete, "
     "which spares what the backup excluded or could not read. Before either, capsa shows the counts, asks, and "
-    f"stores the old files under {SAVED}/.\n\n"
+    f"stores the old files under {SAVED}/. --include and --exclude take patterns as in .capsaignore, and also "
+    "limit --delete.\n\n"
     "What cannot be restored, such as an owner if you are not root, is counted and named, and the file is then never "
     "more open than it was."
 )
@@ -44,42 +53,57 @@ EXAMPLES: Final = (
     ("capsa restore Documents -o back", "restore a folder, to back/Documents"),
     ("capsa restore Documents/tax.pdf --in-place --at yesterday", "bring one file back to where it was"),
     ("capsa restore ~/Documents --in-place --overwrite --delete", "make the folder what it was"),
+    ("capsa restore Documents --into papers --include '*.pdf'", "restore some files, to papers/"),
+    ("capsa restore Documents -o - | gzip > Documents.tar.gz", "write an archive"),
     ("capsa restore etc -o /mnt --privileged --numeric-ids", "restore system files for another system, as root"),
 )
 _NAMED_MAX: Final = 10
+_NOT_FOR_TAR: Final = ("json", "overwrite", "delete", "dry_run", "wait", "numeric_ids")
 
 
 def add_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("stored", metavar="KEY", help="a folder or file that was backed up, by its name or its path")
-    add("--output", "-o", type=expanded, metavar="DIR", help="restore it into this folder")
+    add("--output", "-o", type=expanded, metavar="DIR", help="restore it to DIR/NAME; - writes a tar stream")
+    add("--into", type=expanded, metavar="DIR", help="restore its content into exactly this folder")
     add("--in-place", action="store_true", help="restore it to where it came from")
     add_at(parser)
+    add("--include", action="append", metavar="G", help="restore only matching files and folders")
+    add("--exclude", action="append", metavar="G", help="leave out matching files and folders")
     add("--overwrite", action="store_true", help="replace files that differ")
+    add("--overwrite-all", action="store_true", help="the same, also by older or inconsistent versions")
     add("--delete", action="store_true", help="delete files in the folder that it did not have")
     add("--dry-run", action="store_true", help="show what would be done, and do nothing")
     add("--wait", action="store_true", help="wait for holders that are offline, and continue when they are back")
     add("--yes", action="store_true", help="do not ask before overwriting or deleting")
     add("--no-backup", action="store_true", help="do not store what is overwritten or deleted")
+    add("--dismiss", action="store_true", help="give up an unfinished restore, and restore nothing")
     add_attribute_options(parser)
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Restore a folder or a file."""
-    if options.in_place == bool(options.output):
-        raise UsageError("Say where to restore it.", "Give either -o DIR or --in-place.")
-    if options.output == "-":
-        raise UsageError("'capsa restore' writes into a folder.", "'capsa get KEY -o -' writes a file to stdout.")
+    options.overwrite |= options.overwrite_all
+    if options.dismiss:
+        return await _dismiss(options, screen)
+    if options.in_place + bool(options.output) + bool(options.into) != 1:
+        raise UsageError("Say where to restore it.", "Give one of -o DIR, --into DIR and --in-place.")
+    what = ArchiveArguments(
+        at=options.at, include=options.include or (), exclude=options.exclude or (), privileged=options.privileged
+    )
+    if options.output == DASH:
+        return await _write_tar(what, options, screen)
     how = RestoreArguments(
-        at=options.at,
+        **what,
+        into=options.into or None,
         overwrite=options.overwrite,
+        overwrite_all=options.overwrite_all,
         delete=options.delete,
         backup=not options.no_backup,
         dry_run=options.dry_run,
         wait=options.wait,
         numeric_ids=options.numeric_ids,
-        privileged=options.privileged,
     )
     began = time.monotonic()
     async with at_home(options, keys=True, members=True) as connection:
@@ -109,7 +133,9 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 on_prefetch=visits.prefetching,
             )
     snapshots: dict[str, object] = {"pinned": [*map(snapshot_as_json, done.pinned)]}
-    snapshots |= {name: (one := getattr(done, name)) and snapshot_as_json(one) for name in ("snapshot", "newer")}
+    snapshots |= {
+        name: (one := getattr(done, name)) and snapshot_as_json(one) for name in ("snapshot", "newer", "readable")
+    }
     paths = {"path": path_as_text(done.path), "extra": [*map(path_as_text, done.extra)]}
     screen.document({"restore": asdict(done) | snapshots | paths})
     if not options.dry_run:
@@ -124,7 +150,43 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         screen.say(safe_line(f"{path_as_text(done.path)}: {listed} in {time.monotonic() - began:.1f} s"))
     if done.saved:
         screen.note(safe_line(f"The old files are stored as {done.saved}, until you remove them with 'capsa rm -r'."))
-    return Exit.FAILED if done.failed else Exit.DONE
+    return Exit.DONE if options.dry_run and not done.failed else _conclude(done, screen)
+
+
+async def _dismiss(options: Namespace, screen: Screen) -> Exit:
+    if options.dry_run:
+        raise UsageError("--dismiss has no dry run.", "'capsa status' names the unfinished restores.")
+    async with at_home(options, keys=True) as connection:
+        for path in map(path_as_text, await dismiss_restore(connection, options.stored)):
+            screen.document({"path": path, "dismissed": True})
+            screen.say(safe_line(f"The restore to {path} is given up. The files that it has written stay."))
+    return Exit.DONE
+
+
+async def _write_tar(what: ArchiveArguments, options: Namespace, screen: Screen) -> Exit:
+    for name in (one for one in _NOT_FOR_TAR if getattr(options, one, False)):
+        raise UsageError(f"--{name.replace('_', '-')} cannot be combined with a tar stream.", "Leave it out.")
+    if is_terminal(sys.stdout):
+        raise UsageError("A tar stream is not written to a terminal.", "Redirect it to a file, or use a pipe.")
+    async with at_home(options, keys=True, members=True) as connection:
+        with Progress(screen, "restore", None, time.monotonic) as progress, closing(open_stdout()) as out:
+            files = FolderReport(screen, progress.clear, each=False)
+
+            async def begin(plan: RestoreSummary) -> None:
+                _show(plan, await _name_maker(connection, plan), options, screen)
+                progress.set(0, plan.size, 0)
+
+            done = await restore_as_tar(
+                connection, options.stored, out, what, begin=begin, report=files.add, progress=progress
+            )
+    files.name_lacking()
+    return _conclude(done, screen)
+
+
+def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
+    if done.readable:
+        screen.warn(describe_readable(done.key, done.readable))
+    return Exit.DONE if done.complete else Exit.FAILED
 
 
 class VisitReport:
@@ -180,9 +242,12 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
             f"To restore the snapshot{name_snapshot(plan.newer)} instead, add --at {plan.newer.id[:ID_SHOWN]}"
         )
     elif plan.newer:
-        lacks = "lacks it, or has files that cannot be read now" if plan.newer.lacking else "does not have it"
-        why = "cannot be read" if plan.newer.unreadable else "is partial" if plan.newer.partial else lacks
+        why = "cannot be read" if plan.newer.unreadable else "does not have it"
         notes.append(f"The newer snapshot{name_snapshot(plan.newer)} {why}.")
+    if plan.later:
+        notes.append(
+            f"This includes {count_of(plan.later, 'file')} stored since. Files that were deleted since come back."
+        )
     if plan.unasked:
         notes.append(describe_unasked(plan.unasked))
     for one in plan.pinned[-_NAMED_MAX:]:
@@ -191,8 +256,10 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     for note in notes:
         screen.note(safe_line(note))
     note_covered(plan.key, plan.covered, screen)
-    if plan.snapshot:
-        note_unread(plan.snapshot, screen)
+    for flaw in describe_flaws(plan.unread, plan.changing):
+        screen.warn(flaw)
+    for pattern in plan.unmatched:
+        screen.warn(f"The pattern {pattern!r} matches nothing in this backup: check how it is written.")
     most = None if options.dry_run else _NAMED_MAX
     if options.overwrite or options.dry_run:  # else each is reported when it fails
         _name(plan.different, "to overwrite" if options.overwrite else "different (--overwrite replaces)", most, screen)

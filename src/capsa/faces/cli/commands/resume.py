@@ -99,7 +99,7 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
     files = f"{done.files:,} of {count_of(done.files_total, 'file')}"
     screen.say(safe_line(f"{done.folder}: restored {files}, {show_size(done.size)}{made}"))
     for note in done.notes:
-        screen.note(safe_line(note))
+        screen.warn(note)
 
 
 def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:

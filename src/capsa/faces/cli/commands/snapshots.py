@@ -84,6 +84,8 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
         "pinned": snapshot.pinned,
         "folder": snapshot.folder or None,
         "unread": list(snapshot.unread),
+        "changing": list(snapshot.changing),
+        "imported": snapshot.imported,
     }
 
 
@@ -97,6 +99,7 @@ def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
         one_line(names.get(snapshot.device) or snapshot.device[:ID_SHOWN]),
         "(its list of files cannot be read)" if snapshot.unreadable else one_line(snapshot.prefix or "everything"),
         *([repr(snapshot.name)] if snapshot.name else []),
+        *(["imported"] if snapshot.imported else []),
         *(["partial"] if snapshot.partial else []),
         *(["damaged"] if snapshot.damaged else ["incomplete"] if snapshot.lacking else []),
     )

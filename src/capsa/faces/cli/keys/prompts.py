@@ -11,11 +11,12 @@ from contextlib import closing
 from io import RawIOBase
 from typing import Final
 
+from capsa.api.pipes import Wakeable
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.members.cards import INVITE_SIZE_MAX
 from capsa.core.text.armour import SCHEMES, find_armoured
 from capsa.errors import CapsaError, UsageError
-from capsa.faces.cli.inputs import STDIN, Wakeable, read_text
+from capsa.faces.cli.inputs import STDIN, read_text
 from capsa.faces.cli.output import is_terminal, printable
 from capsa.faces.cli.runner import run
 from capsa.runtime import Lane, Workers

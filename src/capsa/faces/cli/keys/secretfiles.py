@@ -9,12 +9,13 @@ import stat
 import sys
 from typing import Final
 
+from capsa.api.pipes import Wakeable
 from capsa.core.keystore.key_file import (
     PASSPHRASE_FILE_SIZE_MAX,
     passphrases_in_file,
 )
 from capsa.errors import NotFoundError, UsageError, from_os_error
-from capsa.faces.cli.inputs import STDIN, Wakeable
+from capsa.faces.cli.inputs import STDIN
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers
 

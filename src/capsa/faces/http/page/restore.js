@@ -10,12 +10,14 @@ export async function openRestore(key, { home, snapshot }) {
   const made = snapshot ?? (await call("GET", "/snapshots")).snapshots.findLast(({ prefix, name }) => prefix === key && !name);
   if (!made) throw new Error(`${key} has no finished backup yet. What is stored so far is under Files.`);
   const where = !home ? "other" : await askForm(`Restore ${key}`, "Restore", (values) => values.where,
-    h("p", {}, `It comes back as it was on ${dayAndTime(made.created)}.`, !snapshot && " For a file that was deleted before that, go to Earlier days."),
+    h("p", {}, snapshot
+      ? `It comes back as it was on ${dayAndTime(made.created)}.`
+      : "It comes back as it was last backed up. For a file that was deleted before that, go to Earlier days."),
     choice("radio", "where", "To where it was", "Files that differ now are stored under Files first, then replaced. What you added since stays.", { value: "home", checked: true }),
     choice("radio", "where", "Into another folder", "No file on this computer is replaced.", { value: "other" }));
   const into = where === "other" ? await chooseLocal(`Restore ${key} into`, "Restore here") : null;
   if (where !== "home" && !into) return;
-  await call("POST", "/local/backups/restore", { key, at: made.id, into, wait: true });
+  await call("POST", "/local/backups/restore", { key, at: snapshot?.id ?? null, into, wait: true });
   location.hash = "#/backups/";
 }
 
@@ -27,12 +29,16 @@ export const waitLines = ({ key, waiting_for }) => [
 
 export function jobLines(job) {
   if (job.waiting_for.length) return waitLines(job);
-  const { state, progress, problem, notes } = job;
+  const { state, progress, problem, notes, key, readable } = job;
+  const offer = readable && [
+    h("p", {}, `The backup of ${dayAndTime(readable.created)} can be read in full.`),
+    button("Restore that backup", () => openRestore(key, { snapshot: readable }).catch(notifyProblem)),
+  ];
   const line = {
     waiting: () => h("p", {}, "Waiting …"),
     running: () => h("p", {}, `${progress?.size ? `${size(progress.size)} so far` : "Comparing the files"}. You may close this page.`),
     done: () => h("p", { class: "good" }, progress.files ? `Restored ${count(progress.files, "file")} to ${progress.folder}.` : `${progress.folder} was as in the backup already.`),
     failed: () => h("p", { class: "bad" }, problem),
   }[state]();
-  return [line, progress?.made && h("p", { class: "note" }, `From the backup of ${dayAndTime(progress.made)}.`), ...notes.map((note) => h("p", { class: "note" }, note))];
+  return [line, progress?.made && h("p", { class: "note" }, `From the backup of ${dayAndTime(progress.made)}.`), ...notes.map((note) => h("p", { class: "note" }, note)), ...offer ?? []];
 }

@@ -9,7 +9,8 @@ from __future__ import annotations
 import random
 import shutil
 
-from capsa.api.backup.restore import RestoreArguments, restore_folder
+from capsa.api.backup.restore import restore_folder
+from capsa.api.backup.restore_plan import RestoreArguments
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import look_back

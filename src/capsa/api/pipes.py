@@ -2,16 +2,42 @@
 
 from __future__ import annotations
 
+import os
+import select
 import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from capsa.errors import CapsaError, UsageError, from_os_error
-from capsa.faces.cli.inputs import Wakeable
 
 _ENDING_SECONDS: Final = 1.0
+
+
+class Wakeable:
+    """Reads a descriptor, and can be told, on another thread, to stop waiting for it."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._door, self._bell = os.pipe()
+
+    def read(self, size: int, /) -> bytes:
+        """Wait for data and return at most `size` bytes; none at the end, or after `wake`."""
+        ready, _, _ = select.select([self._descriptor, self._door], [], [])
+        return b"" if self._door in ready else os.read(self._descriptor, size)
+
+    def is_ready(self, seconds: float) -> bool:
+        """Whether a read would not wait, or would not after so many seconds."""
+        return bool(select.select([self._descriptor, self._door], [], [], seconds)[0])
+
+    def wake(self) -> None:
+        """End a read that waits, and every later one, as if the input had ended."""
+        os.write(self._bell, b"!")
+
+    def __del__(self) -> None:
+        os.close(self._bell)
+        os.close(self._door)
 
 
 class Stdin:
@@ -34,11 +60,12 @@ class CommandOutput:
     Reading the end raises `CapsaError` unless the command ended with exit code 0: half is never taken for the whole.
     """
 
-    def __init__(self, words: Sequence[str]) -> None:
-        """Start it; raises `CapsaError`, such as `NotFoundError`, if that fails."""
-        self._name = words[0]
+    def __init__(self, words: Sequence[str], name: str = "", *, may_be_empty: bool = True, **options: Any) -> None:
+        """Start it with these `options` of `Popen`; raises `CapsaError` if that fails. Errors call it by its `name`."""
+        self._name = name or words[0]
+        self._is_too_short = not may_be_empty
         try:
-            self._process = subprocess.Popen(words, stdout=subprocess.PIPE, bufsize=0)
+            self._process = subprocess.Popen(words, stdout=subprocess.PIPE, bufsize=0, **options)
         except OSError as error:
             hint = "It runs without a shell: write each argument as its own word, or use sh -c '…'."
             raise from_os_error(error, f"{words[0]} cannot be run", hint) from None
@@ -52,6 +79,9 @@ class CommandOutput:
             how = f"ended with exit code {code}" if code > 0 else f"was ended by signal {-code}"
             hint = "Run it by itself to see why."
             raise CapsaError(f"{self._name} {how}: its output is not stored.", hint)
+        if self._is_too_short and not data:
+            raise CapsaError(f"{self._name} printed nothing, so nothing is stored.", "If that is meant, add --meant.")
+        self._is_too_short = False
         return data
 
     def close(self) -> None:

@@ -1,0 +1,81 @@
+"""Import an older state of a folder, as from another backup program, as a snapshot with a date of the owner's choice.
+
+Its files are stored and claimed as in a put, but never enter the catalog: only the snapshot's listing names them. If
+the process dies first, their claims are released like those of any unfinished put.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.backup.run import BackupOrder, BackupSummary, name_holders
+from capsa.api.backup.sources import sources_of
+from capsa.api.files.run_snapshot import RunSnapshot
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import Copies, FailedFile, SkippedFile
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.listing import Snapshot, check_snapshot
+from capsa.client.needs.releases import ReleaseGate
+from capsa.client.needs.walk import NeededData
+from capsa.client.puts.jobs import Job, PutOptions, Stored
+from capsa.client.puts.walk import Skipped
+from capsa.client.snapshots.lookup import open_entries
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.copies.redundancy import Redundancy
+from capsa.core.messages import LIST_MAX
+from capsa.errors import CapsaError
+
+_SEQUENCE_MIN: Final = 2**62
+"""No head has such a number, so that no dot of an imported file names an entry of the catalog."""
+
+
+async def import_folder(connection: HomeConnection, order: BackupOrder, time: int) -> BackupSummary:
+    """Make an imported snapshot of that Unix time. If a file fails, none is made: an import can be repeated."""
+    rule, files = order.rule, connection.files()
+    sources, done = sources_of(connection.home.root, rule), BackupSummary(rule.key, rule.folder)
+    run = await RunSnapshot.open(connection, sources, rule.folder)
+
+    def fail(key: str, error: CapsaError | None) -> None:
+        assert error is not None
+        done.failed += 1
+        order.report(FailedFile(key, error))
+
+    def jobs() -> Iterator[Job]:
+        assert sources.findings is not None
+        for found in sources.find():
+            if isinstance(found, Skipped):
+                sources.findings.skipped[found.key] = found.what
+                order.report(SkippedFile(found.key, found.what))
+            elif isinstance(found, Stored):
+                fail(found.key, found.error)
+            else:
+                yield found
+
+    sequence, entries = _SEQUENCE_MIN + int.from_bytes(connection.entropy.take(7), "big"), list[VersionEntry]()
+    async for draft in files.put_unlisted(jobs(), PutOptions(rule.copies, movable=True), order.progress):
+        if isinstance(draft, Stored):
+            fail(draft.key, draft.error)
+            continue
+        entries.append(replace(draft.entry, dot=Dot(files.device, sequence, len(entries))))
+        done.sent += draft.new_bytes
+        if done.copies is None or draft.durable < done.copies.durable:
+            done.copies = Copies(draft.durable, Redundancy(draft.policy.copies).wanted, 0)
+    if done.failed:
+        await files.recorder.signer.give_up([entry.claim for entry in entries])
+        raise CapsaError(f"{rule.key} was not imported: not everything could be read.", "Fix that, or exclude it.")
+    record, past = replace(run.record(owns=False), imported=True), (open_entries(connection.link, entries), time)
+    async with snapshot_service(connection) as service:
+        made = await service.make(rule.key, run=record, past=past)
+        gate = ReleaseGate(await NeededData.open(connection.link, await connection.contents()))
+        for some in batched(entries, LIST_MAX):  # the snapshot has claims of its own
+            await files.recorder.release(sorted((await gate.check(some)).free))
+    done.snapshot = await check_snapshot(connection, Snapshot.of(made))
+    done.files = done.new = done.snapshot.files
+    done.failed = int(done.snapshot.damaged)
+    done.unmatched, done.warnings = tuple(sources.exclusions.idle), tuple(sources.exclusions.warnings)
+    await name_holders(connection, done)
+    return done

@@ -1,0 +1,90 @@
+"""The `include` and `exclude` patterns of a restore. They limit what it writes, and what it deletes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.gets.restore import selected
+from capsa.client.puts.exclusions import NO_RULES, Exclusions, Rules
+from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.filenames import plain
+from capsa.core.files.names import SEPARATOR, folders_of, last_part, lies_in
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
+from capsa.core.hash_set import HashSet
+
+
+class RestoreFilter:
+    """Call `locate` and `survey` first. A pattern that matches a folder matches all that is in it."""
+
+    def __init__(self, key: str, options: Mapping[str, Any]) -> None:
+        self._key = key
+        self._include, self._exclude = (
+            [value] if isinstance(value := options.get(name) or (), str) else [*value]
+            for name in ("include", "exclude")
+        )
+        self.name = ascii((self._include, self._exclude)) if self._include or self._exclude else ""
+        """Stands for the patterns; empty without any."""
+        self.files = 0
+        self._folders = set[str]()
+        """Those on the way to a wanted file: they get their times and permissions, too."""
+        self._unwanted_files = HashSet()
+        self._patterns: list[Exclusions] = []
+        self._including = self._excluding = NO_RULES
+
+    def locate(self, path: Path) -> None:
+        """Parse the patterns for a restore to this path, into which they may lead; `UsageError` if one is invalid."""
+        folder = str(path.absolute())
+        self._patterns = [Exclusions([*self._readings(some)], [folder]) for some in (self._include, self._exclude)]
+        self._including, self._excluding = (one.of(folder) for one in self._patterns)
+
+    async def survey(self, contents: Contents) -> None:
+        """Count the wanted `files`."""
+        self.files = 0
+        async for version in selected(contents, Selection(self._key)):
+            if not self.name or self.admits(full_key(version), is_folder=version.kind is Kind.FOLDER):
+                self.files += 1
+                self._folders.update(folders_of(full_key(version)) if self.name else ())
+            elif version.kind is not Kind.FOLDER:
+                self._unwanted_files.add(version.key)
+
+    @property
+    def unmatched(self) -> tuple[str, ...]:
+        """Return the patterns that have matched nothing so far."""
+        pairs = zip((self._include, self._exclude), self._patterns, strict=True)
+        return tuple(one for given, parsed in pairs for one in given if {*self._readings([one])} <= {*parsed.idle})
+
+    def wants(self, version: VersionEntry) -> bool:
+        """Whether a version is restored."""
+        if not self.name:
+            return True
+        return (key := full_key(version)) in self._folders or self.admits(key, is_folder=version.kind is Kind.FOLDER)
+
+    def admits(self, key: str, *, is_folder: bool) -> bool:
+        """Whether the patterns leave a key in."""
+        is_excluded = self._matches(self._excluding, key, is_folder=is_folder)
+        return (not self._include or self._matches(self._including, key, is_folder=is_folder)) and not is_excluded
+
+    def may_concern(self, key: str) -> bool:
+        """Whether a file or a folder with unknown content may hold something that is to be restored."""
+        if not lies_in(key, self._key):
+            return lies_in(self._key, key)
+        return key not in self._unwanted_files and not self._matches(self._excluding, key, is_folder=True)
+
+    def _matches(self, rules: Rules, key: str, *, is_folder: bool) -> bool:
+        if not rules.has_patterns or (key == self._key and is_folder):
+            return False
+        path = plain(key[len(self._key) + 1 :] or last_part(key))
+        found = [rules.exclude(folder, is_folder=True) for folder in folders_of(path)]
+        return rules.exclude(path, is_folder=is_folder) or any(found)
+
+    def _readings(self, patterns: Sequence[str]) -> Iterator[str]:
+        """Yield each pattern, and what it means if it begins with the restored key, as `capsa ls` prints names."""
+        for pattern in patterns:
+            yield pattern
+            if pattern.startswith(self._key + SEPARATOR) and (rest := pattern[len(self._key) :]).strip(SEPARATOR):
+                yield rest

@@ -1,0 +1,129 @@
+"""Find the backup that a name or path on the command line means, and the path that a backup came from."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from shlex import quote
+
+from capsa.api.backup.ownership import last_backup
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import absolute, doubt_about, find_place, local, without_links
+from capsa.client.catalog.contents import Contents
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.files.disk_paths import name_of, part_of, status_of
+from capsa.client.puts.walk import shown
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.core.catalog.disk_names import exact_names
+from capsa.core.files.long_keys import shorten
+from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, as_key, folders_of, overlap
+from capsa.core.files.restore_paths import Selection
+from capsa.errors import NotFoundError, RefusedError, UsageError
+
+
+async def find_key(
+    connection: HomeConnection, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool
+) -> tuple[str, Path | None]:
+    """Return the key that a text means, and the path if it is one. A bare name is a key, if anything has that key."""
+    contents = await connection.contents()
+    is_path = what in (".", "..") or what.startswith(("/", "./", "../", "~/"))
+    try:
+        path = absolute(local(what) if is_path else what)
+        at_path = _name_at(connection.home.root, path, snapshots) if what else ""
+    except FileNotFoundError:  # the working directory was deleted, which may be why the owner restores
+        path, at_path = Path(what), ""
+    if is_path and at_path:
+        return await _spelled(contents, at_path), path
+    if is_path and in_place:
+        hint = f"'capsa snapshots' lists the backups. To restore one there, give its name and --into {quote(what)}."
+        raise NotFoundError(f"No backup was made of {shown(str(path))}.", hint)
+    if not (key := await _spelled(contents, what)):
+        raise UsageError("No backup was named.", "'capsa snapshots' lists the folders that have one.")
+    if not at_path or (other := await _spelled(contents, at_path)) == key:
+        return key, None
+    if not any(overlap(key, one.prefix) for one in snapshots) and not await anext(contents.scan_folder(key), None):
+        return other, path
+    if in_place and status_of(path):
+        raise RefusedError(
+            f"{key} is the name of one backup, but the path of another one, {other}.",
+            f"Write {quote(f'./{what}')} for the path here, or the full path of the other.",
+        )
+    return key, None
+
+
+def _name_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> str:
+    """Return the name under which this or another computer has backed up a path; nothing if none has."""
+    folders = {folder: one.prefix for one in snapshots if (folder := _folder_of(one))}
+    for there in (path, without_links(path.parent) / path.name):
+        elsewhere = ((folder, folders[folder]) for folder in (there, *there.parents) if folder in folders)
+        if found := find_place(root, there) or next(elsewhere, None):
+            return SEPARATOR.join((found[1], *there.relative_to(found[0]).parts))
+    return ""
+
+
+async def _spelled(contents: Contents, name: str) -> str:
+    key = SEPARATOR.join(map(part_of, as_key(name).rstrip(SEPARATOR).split(SEPARATOR)))
+    return key if len(key.encode()) > KEY_SIZE_MAX else await contents.spelling(Selection.spellings(name))
+
+
+def _folder_of(snapshot: StoredSnapshot | None) -> Path | None:
+    """Return the path that a backup was made of; that of an import was only a temporary one."""
+    run = snapshot.run if snapshot else None
+    return local(run.folder) if run and run.folder and not run.imported else None
+
+
+def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence[StoredSnapshot]:
+    """Return the snapshots without those of other folders that had the same key, if any is of the `typed` path."""
+    folders = {folder for folder in map(_folder_of, showing) if folder}
+    real = without_links(typed.parent) / typed.name if typed else None
+    meant = {
+        one
+        for one in folders
+        if typed and real and (typed.is_relative_to(one) or real.is_relative_to(without_links(one)))
+    }
+    last = _folder_of(last_backup(showing))
+    return [one for one in showing if _folder_of(one) in meant] if meant and last not in meant else showing
+
+
+async def names_on_disk(contents: Contents, key: str) -> list[str]:
+    """Return the exact name of each part of a key."""
+    keys, names = [*map(shorten, (*folders_of(key), key))], [*map(name_of, key.split(SEPARATOR))]
+    with unless_unreadable():
+        views = await contents.look_up_all(keys)
+        for place, view in enumerate(map(views.__getitem__, keys)):
+            for entry in (*view.metadata, *view.versions)[:1]:
+                if part_of(name := os.fsdecode(exact_names(entry)[-1])) == part_of(names[place]):
+                    names[place] = name
+    return names
+
+
+def find_origin(
+    root: Path,
+    key: str,
+    names: Sequence[str],
+    typed: Path | None,
+    snapshot: StoredSnapshot | None,
+    showing: Sequence[StoredSnapshot],
+) -> Path:
+    """Return where a key with these exact `names` is restored in place: to the `typed` path, or to its backup's.
+
+    A snapshot alone chooses no delicate place: a thief may have made it.
+    """
+    source = snapshot if _folder_of(snapshot) else last_backup(showing)
+    if typed is not None:
+        noted = find_place(root, typed)
+        inner = names[(noted[1] if noted else source.prefix if source else key).count(SEPARATOR) + 1 :]
+        top = (typed, *typed.parents)[min(len(inner), len(typed.parents))]
+        inner = typed.relative_to(top).parts if os.path.lexists(typed) else inner
+    elif source and (folder := _folder_of(source)):
+        top, inner, noted = folder, names[source.prefix.count(SEPARATOR) + 1 :], find_place(root, folder)
+        doubt = f"{top} is backed up as {noted[1]} here" if noted and noted[0] == top else doubt_about(top, root)
+        if noted != (top, source.prefix) and doubt:
+            raise RefusedError(f"{doubt}.", "Give its path in place of the key, or another place with -o.")
+    else:
+        raise RefusedError(f"It is not known where {key} came from.", "Name the folder above it with -o.")
+    path = without_links(top).joinpath(*inner)
+    if not path.name or without_links(path.parent) != path.parent:
+        raise RefusedError(f"{shown(str(path))} is the root, or lies behind a link.", "Choose another place with -o.")
+    return path

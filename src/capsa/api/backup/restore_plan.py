@@ -1,0 +1,237 @@
+"""Decide what a restore brings back, from which backup, and to which path. Nothing here writes."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TypedDict
+
+from msgspec import Struct
+
+from capsa.api.backup.choice import ChosenBackup, add_later_files, choose_backup, find_unasked
+from capsa.api.backup.restore_filter import RestoreFilter
+from capsa.api.backup.restore_places import find_key, find_origin, made_from, names_on_disk
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import without_links
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.point_in_time import When, look_back
+from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
+from capsa.client.catalog.contents import Contents
+from capsa.client.gets.restore import Order, selected
+from capsa.client.snapshots.lookup import StoredSnapshot, open_remains, open_snapshot
+from capsa.client.snapshots.series import newest_first
+from capsa.core.catalog.disk_names import full_key
+from capsa.core.files.names import lies_in, nothing_under
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
+from capsa.core.snapshots.runs import PINNED
+from capsa.core.snapshots.selector import means_snapshot, shows
+from capsa.errors import IntegrityError, NotFoundError, RefusedError
+
+
+class ArchiveArguments(TypedDict, total=False):
+    """What is restored."""
+
+    at: When | None
+    """As it was then; by default as the newest backup has it."""
+    include: Sequence[str]
+    """Only what matches one of these patterns, which are written as in a `.gitignore` in the restored folder."""
+    exclude: Sequence[str]
+    """Nothing that matches one of these."""
+    privileged: bool
+    """Also restore setuid and setgid of files, devices, and attributes in `security.` and `trusted.`."""
+
+
+class RestoreArguments(ArchiveArguments, total=False):
+    """How a folder is restored."""
+
+    into: str | os.PathLike[str] | None
+    """The folder that gets the content of the restored one, in place of a target."""
+    overwrite: bool
+    """Replace files that differ, but not by a version that is `unread` or `changing`; else they fail."""
+    overwrite_all: bool
+    """Replace them by such versions, too."""
+    delete: bool
+    """Delete what is extra, but nothing that the backup or the patterns leave out."""
+    backup: bool
+    """Store what is replaced or deleted first, which is the default."""
+    dry_run: bool
+    wait: bool
+    """Wait for holders that are offline, and continue whenever one is back."""
+    numeric_ids: bool
+    """Set owners and groups by their numbers, not by their names."""
+
+
+class RestoreSummary(Struct):
+    """A restore of `key` to a `path`, from a `snapshot`; without one, of what is stored now or several snapshots show.
+
+    Of its `files` (`size` bytes), so many were `unchanged` on the disk; the keys of others there are `different`, and
+    `extra` has the paths of files that it does not have. Other snapshots may be `pinned`, and a `newer` one may lack
+    the key or be unreadable. So many files were `restored`, `deleted` or `failed`; those that were replaced or deleted
+    are `saved` under a key. `lacking` counts files by what could not be restored of them, such as `owner ann`.
+    """
+
+    key: str
+    path: str
+    snapshot: Snapshot | None = None
+    files: int = 0
+    size: int = 0
+    unchanged: int = 0
+    different: tuple[str, ...] = ()
+    extra: tuple[str, ...] = ()
+    covered: tuple[str, ...] = ()
+    """The folders that have a snapshot of that time, if the rest has none."""
+    pinned: tuple[Snapshot, ...] = ()
+    newer: Snapshot | None = None
+    restored: int = 0
+    deleted: int = 0
+    failed: int = 0
+    failure: str = ""
+    """Why the first one failed."""
+    saved: str = ""
+    lacking: dict[str, int] = {}
+    continued: bool = False
+    """Whether this continues an unfinished restore, and so passes over the `newer` backups that were made since."""
+    unasked: tuple[str, ...] = ()
+    """The members that may have a later backup: this computer has never reached them."""
+    unread: tuple[str, ...] = ()
+    """The files and folders that the backup could not read: they are older than the rest, or missing."""
+    changing: tuple[str, ...] = ()
+    """The files that changed while the backup read them: their content may be inconsistent."""
+    later: int = 0
+    """How many files of a watched folder were stored after the snapshot. They are restored, too."""
+    readable: Snapshot | None = None
+    """The newest backup that can be read in full, if this one cannot."""
+    unmatched: tuple[str, ...] = ()
+    """The patterns that match nothing in the backup."""
+
+    @property
+    def complete(self) -> bool:
+        """Whether all names and contents are back as they were at the time of the backup."""
+        return not (self.failed or self.unread or self.changing)
+
+
+class RestorePlan(Struct):
+    """The `backup` to restore, the `path` that its key goes to, and the beginning of the `summary`."""
+
+    backup: ChosenBackup
+    path: Path
+    filter: RestoreFilter
+    summary: RestoreSummary
+    record: UnfinishedRestore
+    """What the data directory remembers until the restore is finished."""
+
+    @property
+    def order(self) -> Order:
+        """Return the order that selects and places the files."""
+        key, path = self.summary.key, self.path
+        return Order(Selection(key), path.parent, False, lambda _: None, name=path.name, wanted=self.filter.wants)
+
+
+async def plan_restore(
+    connection: HomeConnection, what: str, target: Path | None, options: RestoreArguments
+) -> RestorePlan:
+    """Plan the restore of a key or path into the folder `target`; without that or `into`, to where it came from."""
+    root, into, at = connection.home.root, options.get("into"), options.get("at")
+    snapshots, in_place = await find_snapshots(connection), target is None and into is None
+    key, typed = await find_key(connection, what, snapshots, in_place=in_place)
+    showing, chosen = [one for one in snapshots if shows(one, key)], RestoreFilter(key, options)
+    done = RestoreSummary(key, "")
+
+    async def path_for(backup: ChosenBackup) -> Path:
+        names = await names_on_disk(backup.contents, key)
+        if target is not None:
+            return target / names[-1]
+        if into is not None:
+            return await _path_in(Path(into), backup.contents, key, names[-1])
+        return find_origin(root, key, names, typed, backup.snapshot, showing)
+
+    backup = None
+    for begun in read_unfinished(root) if at is None else ():
+        pinned = [one for one in showing if one.id == begun.snapshot]
+        if pinned and (begun.key, begun.patterns) == (key, chosen.name):
+            others = [one for one in newest_first(showing) if one not in pinned]
+            same = ChosenBackup(pinned[0], open_snapshot(connection.link, pinned[0]), others)
+            if begun.with_later:
+                same.contents, same.later = await add_later_files(connection, same.contents, pinned, key)
+            if _real(await path_for(same)) == begun.path:
+                newest = newest_first(showing)[0]
+                backup, done.continued, same.newer = same, True, None if newest in pinned else newest
+    if at is not None:
+        backup = await _look_back(connection, at, showing, done)
+    elif backup is None:
+        backup = await choose_backup(connection, key, made_from(typed, showing), wait=options.get("wait", False))
+    path, snapshot = await path_for(backup), backup.snapshot
+    chosen.locate(path)
+    await _survey(connection, backup, chosen)
+    if not chosen.files and means_snapshot(what, snapshots):
+        raise NotFoundError(
+            f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
+        )
+    if not chosen.files:
+        raise NotFoundError(f"The patterns leave nothing of {key} to restore.") if chosen.name else nothing_under(key)
+    if options.get("delete") and (
+        backup.is_truncated or not (snapshot and snapshot.run and snapshot.run.knows_exclusions)
+    ):
+        raise RefusedError(
+            f"It is not known what was left out when {key} was stored, so nothing is deleted.",
+            "Leave out --delete, or choose a snapshot that 'capsa backup' made with --at.",
+        )
+    done.path, done.unmatched = str(path.absolute()), chosen.unmatched
+    done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
+    done.unasked = await find_unasked(connection, snapshot) if snapshot and at is None else ()
+    _describe(backup, chosen, done)
+    with_later, snapshot_id = backup.later > 0, snapshot.id if snapshot else ""
+    record = UnfinishedRestore(key, os.fsencode(_real(path)), snapshot_id, in_place, with_later, chosen.name)
+    return RestorePlan(backup, path, chosen, done, record)
+
+
+async def _look_back(
+    connection: HomeConnection, at: When, showing: Sequence[StoredSnapshot], done: RestoreSummary
+) -> ChosenBackup:
+    found: list[Snapshot] = []
+    then = await look_back(connection, at, (done.key,), found.extend)
+    done.covered = () if any(lies_in(done.key, folder) for folder in then.covered) else then.covered
+    done.unread = tuple(key for one in found for key in one.unread)
+    done.changing = tuple(key for one in found for key in one.changing)
+    snapshot = next((one for one in showing if [one.id] == [each.id for each in found]), None)
+    return ChosenBackup(snapshot, await then.shown(), [one for one in newest_first(showing) if one != snapshot])
+
+
+async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: RestoreFilter) -> None:
+    """Read the whole list of files, so that the node has every page. Of a damaged list, take what is left."""
+    try:
+        await chosen.survey(backup.contents)
+    except (IntegrityError, NotFoundError):
+        if backup.snapshot is None:
+            raise
+        backup.contents = await open_remains(connection.link, backup.snapshot)
+        backup.is_truncated = True
+        await chosen.survey(backup.contents)
+        if not chosen.files:
+            raise
+
+
+def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary) -> None:
+    done.later, done.newer = backup.later, Snapshot.of(backup.newer) if backup.newer else None
+    if backup.snapshot:
+        done.snapshot = snapshot = Snapshot.of(backup.snapshot)
+        done.unread, done.changing = snapshot.unread, snapshot.changing
+    done.unread, done.changing = (tuple(filter(chosen.may_concern, keys)) for keys in (done.unread, done.changing))
+
+
+async def _path_in(folder: Path, contents: Contents, key: str, name: str) -> Path:
+    """Return the folder itself for a restored folder, and a path in it for a single file."""
+    first = await anext(selected(contents, Selection(key)), None)
+    if first is not None and first.kind is not Kind.FOLDER and full_key(first) == key:
+        return folder / name
+    if not (path := without_links(folder)).name:
+        raise RefusedError(
+            "The root of the file system cannot be restored as a whole.", "Restore its folders with -o /."
+        )
+    return path
+
+
+def _real(path: Path) -> Path:
+    return without_links(path.parent) / path.name

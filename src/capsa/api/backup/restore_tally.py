@@ -1,0 +1,58 @@
+"""Count what a restore has done, and name the newest readable backup if its own cannot be read in full."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Self, TypeAlias
+
+from capsa.api.backup.choice import describe_readable, find_readable
+from capsa.api.backup.restore_plan import RestorePlan
+from capsa.api.files.get import FetchedDetails
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile
+from capsa.api.snapshots.listing import Snapshot
+from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+Report: TypeAlias = Callable[[FetchedDetails | FailedFile], None]
+UNREADABLE = (IntegrityError, NotFoundError, UnreachableError)
+
+
+class RestoreTally:
+    """Fills in the summary of a plan, while it is used as a context manager."""
+
+    def __init__(self, connection: HomeConnection, plan: RestorePlan, report: Report) -> None:
+        self._connection = connection
+        self._plan = plan
+        self._done = plan.summary
+        self._report = report
+        self.unreadable = set[str]()
+        """The keys of the files whose content could not be fetched."""
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        backup, done = self._plan.backup, self._done
+        ended_unread = isinstance(error, UNREADABLE) and not isinstance(error, LostConnectionError)
+        if ended_unread or (error is None and (self.unreadable or backup.is_truncated)):
+            found = await find_readable(self._connection, done.key, backup.others, self.unreadable)
+            done.readable = Snapshot.of(found) if found else None
+        if isinstance(error, CapsaError) and done.readable:
+            error.hint = f"{error.hint} {describe_readable(done.key, done.readable)}"
+        if backup.damage:
+            self.fail(done.key, CapsaError(backup.damage, "'capsa verify' names what is lost."))
+
+    def add(self, file: FetchedDetails) -> None:
+        """Count a file that was restored, or was there already."""
+        self._done.restored += file.is_counted and not file.unchanged
+        for what in file.lacking:
+            self._done.lacking[what] = self._done.lacking.get(what, 0) + 1
+        self._report(file)
+
+    def fail(self, key: str, error: CapsaError) -> None:
+        """Count a file that is not as in the backup."""
+        if isinstance(error, UNREADABLE):
+            self.unreadable.add(key)
+        self._done.failed += 1
+        self._done.failure = self._done.failure or f"{key}: {error.message}"
+        self._report(FailedFile(key, error))

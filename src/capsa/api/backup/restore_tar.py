@@ -1,0 +1,58 @@
+"""Restore a backup as a tar stream."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from operator import itemgetter
+from pathlib import Path
+from typing import cast
+
+from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary, plan_restore
+from capsa.api.backup.restore_tally import Report, RestoreTally
+from capsa.api.files.get import FetchedDetails
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keywords import check_keywords
+from capsa.client.gets.reader import Writable
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.errors import CapsaError, UnreachableError
+
+
+async def restore_as_tar(
+    connection: HomeConnection,
+    what: str,
+    out: Writable,
+    options: ArchiveArguments,
+    *,
+    begin: Callable[[RestoreSummary], Awaitable[None]] | None = None,
+    report: Report = lambda file: None,
+    progress: Progress = ignore_progress,
+) -> RestoreSummary:
+    """Write what `restore_folder` would to `out`. A file that is lost is left out; an error within one is raised."""
+    from capsa.client.gets.tar_stream import TarStream  # here, since every client loads this module
+
+    check_keywords(options, ArchiveArguments.__annotations__)
+    plan = await plan_restore(connection, what, Path("-"), cast(RestoreArguments, options))
+    order, done = plan.order, plan.summary
+    members = [(str(order.place(one)).split("/"), one) async for one in order.versions(plan.backup.contents)]
+    done.path, done.size = "-", sum(one.size for _, one in members)
+    done.files = sum(not one.is_folder_metadata for _, one in members)
+    if begin is not None:
+        await begin(done)
+    reader = connection.reader(listed=True)
+    stream = TarStream(reader, out, connection.workers, privileged=options.get("privileged", False))
+    async with RestoreTally(connection, plan, report) as tally:
+        for names, version in sorted(members, key=itemgetter(0)):  # tar finishes a folder when it leaves it
+            try:
+                root = await stream.open(version)
+            except UnreachableError:
+                raise
+            except CapsaError as error:
+                tally.fail(version.key, error)
+                continue
+            lacking = tuple(await stream.add(name := "/".join(names), version, root, progress))
+            counts = not version.is_folder_metadata
+            tally.add(
+                FetchedDetails(version.key, name, version.size, version.media_type, lacking=lacking, is_counted=counts)
+            )
+        await stream.finish()
+    return done

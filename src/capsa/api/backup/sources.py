@@ -1,0 +1,54 @@
+"""Turn the settings of a backup into the sources of a put: a folder, a file, or the output of a command."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from capsa.api.backup.hooks import open_output
+from capsa.api.backup.settled import check_folder
+from capsa.api.files.sources import PutSources, make_sources
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import local
+from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.restores import read_unfinished
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.gets.restore import selected
+from capsa.client.puts.exclude_files import read_exclude_files
+from capsa.client.puts.mounts import CACHE_TAG
+from capsa.client.snapshots.lookup import open_snapshot
+from capsa.core.files.restore_paths import Selection
+from capsa.core.hash_set import HashSet
+from capsa.core.schedule import FolderRule
+
+
+def sources_of(root: Path, rule: FolderRule, *, had: int = 0, may_be_empty: bool = False) -> PutSources:
+    """Return what a backup reads. Raises as `check_folder` for a folder that `had` files, and for exclude files."""
+    if rule.stdin_from:
+        output = partial(open_output, rule.stdin_from, Path(rule.folder).parent, may_be_empty=may_be_empty)
+        return make_sources([], rule.key, homes=[root], streams=[output], snapshot=True)
+    check_folder(rule.folder, had)
+    sources = make_sources(
+        [rule.folder], rule.key, homes=[root], exclude=rule.exclude, one_file_system=rule.one_file_system, snapshot=True
+    )
+    files, exclusions = [str(local(path)) for path in rule.exclude_file], sources.exclusions
+    exclusions.listed = read_exclude_files(files, rule.folder, exclusions.warn)
+    tags = rule.exclude_if_present if rule.caches else (CACHE_TAG, *rule.exclude_if_present)
+    borders = replace(sources.borders, specials=True, tags=tags, size_max=rule.exclude_larger_than)
+    return replace(sources, borders=borders, takes_changing=True)
+
+
+async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule, sources: PutSources) -> PutSources:
+    """Return the sources with the keys that unfinished restores are to write into their folder."""
+    if not (restores := [one for one in read_unfinished(connection.home.root) if one.affects(rule.key, rule.folder)]):
+        return sources
+    keys, snapshots = HashSet(), {one.id: one for one in await find_snapshots(connection)}
+    for restore in restores:
+        snapshot = None if restore.with_later else snapshots.get(restore.snapshot)
+        contents = open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
+        with unless_unreadable():
+            async for version in selected(contents, Selection(restore.key)):
+                keys.add(version.key)
+    return replace(sources, unfinished=keys)

@@ -1,0 +1,36 @@
+"""Recognise a stored folder by its inode after it was moved, so that a mirror knows the files of its former paths."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from typing import Final
+
+from blake3 import blake3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESSIV
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.files.disk_paths import name_of, status_of
+from capsa.client.puts.mounts import Mounts
+from capsa.core.keys import Label, derive
+
+_PATHS_MAX: Final = 4
+
+
+def track_folder(connection: HomeConnection, folder: str, key: str) -> list[str]:
+    """Note, encrypted, where a folder is now; return the paths that it has left, as `FolderPlace` spells them."""
+    if (status := status_of(folder)) is None:
+        return []
+    place, notes = Mounts(folder).top, HomeNotes(connection.home.root)
+    secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"paths of {key}".encode())
+    name, cipher = blake3(secret).hexdigest(16), AESSIV(secret)
+    identity = [ascii((place.system, status.st_ino)).encode()]
+    known: list[str] = []
+    with suppress(InvalidTag, ValueError):  # there is no note, or it is another folder's
+        known = cipher.decrypt(notes.read(name), identity).decode().split("\0")
+    former = [path for path in known if path != place.path][-_PATHS_MAX:]
+    if place.path and known[-1:] != [place.path]:
+        notes.write(name, cipher.encrypt("\0".join((*former, place.path)).encode(), identity))
+    return [path for path in former if not os.path.lexists(name_of(path))]

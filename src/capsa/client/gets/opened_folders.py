@@ -1,0 +1,31 @@
+"""Open the user's own read-only and closed folders for a restore, as rsync does. Synchronous."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+
+class OpenedFolders:
+    """Folders that were given all permissions for their owner, with the modes that they had."""
+
+    def __init__(self) -> None:
+        self._modes: dict[str, int] = {}
+
+    def open(self, path: str, needed: int = os.R_OK | os.W_OK | os.X_OK) -> None:
+        """Open a folder that does not allow what is `needed`, if the user owns it."""
+        with suppress(OSError):
+            if not os.access(path, needed) and stat.S_ISDIR(mode := os.lstat(path).st_mode):
+                Path(path).chmod(stat.S_IMODE(mode) | stat.S_IRWXU)
+                self._modes.setdefault(path, stat.S_IMODE(mode))
+
+    def close(self, keep_open: Callable[[str], bool] = lambda path: False) -> None:
+        """Give the folders their modes back, the innermost first, and forget them all."""
+        modes, self._modes = self._modes, {}
+        for path in sorted(modes, reverse=True):
+            with suppress(OSError):  # it may be deleted
+                if not keep_open(path):
+                    Path(path).chmod(modes[path])

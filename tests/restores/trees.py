@@ -1,0 +1,190 @@
+"""Generate and change folders with all that a POSIX file system allows."""
+
+from __future__ import annotations
+
+import os
+import random
+import stat
+
+from tests.core.files.test_attributes import acl
+from tests.restores.oracle import paths_in
+
+PATH_SIZE_MAX = 4095
+NAMES = [
+    *(b"a", b"A", b"a-b", b"a.b", b"b", b" ", b"-rf", b"...", b"*", b"[x]", b"back\\slash", b"\\xff", b"CON", b"a:b"),
+    *(b"line\nbreak", b"Icon\r", b"\x7f", b"caf\xe9", b"\xff\xfe", b"\xed\xa0\x80", b"e\xcc\x81\xff", b"~", b"@Ann"),
+    *(b"n" * 255, b"\xff" * 255, b".capsa-snapshots", b"~long-path-" + b"0" * 32),
+    *map(
+        str.encode, ("\u00e9", "e\u0301", "\u212b", "\u00c5", "A\u030a", "\u1112\u1161\u11ab", "\U0010fe80", "\u202e")
+    ),
+    *map(str.encode, ("\u6587" * 85, "e\u0301" * 85, "\u0958" * 85)),
+]
+TARGETS = [b"a/", b"./a", b"a//b", b"a/./b/../", b".", b"..", b"/nowhere/", b"//nowhere", b"../../x", b"t" * 4095]
+TIMES_NS = [0, 1, -1, -86_400 * 10**9, 2**31 * 10**9, 4_102_444_800_123_456_789]
+FIXED = 4
+"""Files that no change touches, so that a folder never looks like a disk that is not mounted."""
+
+
+def remove(path):
+    for inner in reversed(paths_in(path)):
+        (os.rmdir if stat.S_ISDIR(os.lstat(inner).st_mode) else os.unlink)(inner)
+
+
+class Tree:
+    """A folder of the user `owner`. Unless it may have `closed` entries, that user can read all of it."""
+
+    def __init__(self, top: bytes, chance: random.Random, owner: tuple[int, int], *, closed: bool):
+        self.top, self._chance, self._owner, self._closed = top, chance, owner, closed
+        self._is_root = not owner[0]
+        self._fixed = [b"%b/fixed %d" % (top, number) for number in range(FIXED)]
+
+    def plant(self):
+        os.mkdir(self.top)
+        for path in self._fixed:
+            self._write(path, path[-7:])
+        for path in (self.top, *self._fixed):
+            os.chown(path, *self._owner)
+        for _ in range(self._chance.randint(3, 16)):
+            self._add()
+        self.change()
+
+    def change(self):
+        changes = [self._retype, self._rename, self._respell, self._link, self._unlink, self._merge, self._edit]
+        changes += [self._retype, self._dress, self._dress, remove]
+        for _ in range(self._chance.randint(1, 8)):
+            paths = [path for path in paths_in(self.top)[1:] if path not in self._fixed]
+            shallow = [path for path in paths if path.count(b"/") - self.top.count(b"/") < 4]
+            if paths and self._chance.random() < 0.8:
+                self._chance.choice(changes)(self._chance.choice(self._chance.choice((paths, shallow))))
+            else:
+                self._add()
+        if self._chance.random() < 0.3:
+            self._dress(self.top)
+
+    # --- new entries
+
+    def _free_path(self):
+        chance, folders = self._chance, self._of_type(stat.S_IFDIR)
+        while True:
+            name = chance.choice(NAMES) if chance.random() < 0.85 else chance.randbytes(chance.randint(3, 40))
+            folder = chance.choice((chance.choice(folders), chance.choice(folders), folders[-1], self.top))
+            path = folder + b"/" + name.replace(b"/", b"_").replace(b"\0", b"_")
+            if len(path) <= PATH_SIZE_MAX and not os.path.lexists(path):
+                return path
+
+    def _of_type(self, kind):
+        return [path for path in paths_in(self.top) if self._type(path) == kind and path not in self._fixed]
+
+    def _type(self, path):
+        return stat.S_IFMT(os.lstat(path).st_mode)
+
+    def _add(self):
+        path, chance = self._free_path(), self._chance
+        if chance.random() < 0.04:  # a long path: near the limit of keys, or of the system
+            size = chance.choice((len(self.top) + chance.randint(940, 1040), 1500, PATH_SIZE_MAX))
+            while len(path) + 1 < size:
+                self._make(path, stat.S_IFDIR)
+                path += (
+                    b"/"
+                    + (chance.choice((b"d", "e\u0301".encode())) * chance.choice((9, 85, 85)))[: size - len(path) - 1]
+                )
+        self._make(path)
+
+    def _make(self, path, kind=None):
+        chance = self._chance
+        kinds = [*[stat.S_IFREG] * 5, *[stat.S_IFDIR] * 4, stat.S_IFLNK, stat.S_IFLNK, stat.S_IFIFO, stat.S_IFSOCK]
+        kind = kind or chance.choice(kinds + [stat.S_IFCHR, stat.S_IFBLK] * self._is_root)
+        if kind == stat.S_IFDIR:
+            os.mkdir(path)
+        elif kind == stat.S_IFLNK:
+            os.symlink(chance.choice(chance.choice((TARGETS, NAMES))), path)
+        elif kind != stat.S_IFREG:
+            os.mknod(path, kind | 0o644, os.makedev(60, chance.randrange(2)))  # a number that no driver has
+        elif chance.random() < 0.06:
+            with open(path, "wb") as file:
+                for _ in range(chance.randrange(3)):
+                    os.pwrite(file.fileno(), chance.randbytes(5000), chance.randrange(9 * 2**20))
+                file.truncate(9 * 2**20 + chance.choice((0, 1)))
+        else:
+            self._write(path, random.Random(chance.randrange(2)).randbytes(chance.choice((0, 1, 1, 5000, 70_000))))
+        os.lchown(path, *self._owner)
+        if chance.random() < 0.5:
+            self._dress(path)
+
+    def _write(self, path, content):
+        with open(path, "wb") as file:
+            file.write(content)
+
+    # --- changes
+
+    def _dress(self, path):
+        chance, kind = self._chance, self._type(path)
+        if self._is_root and chance.random() < 0.3:
+            os.lchown(path, chance.choice((0, 4321, 65534)), chance.choice((0, 4322)))
+        if kind in (stat.S_IFREG, stat.S_IFDIR) and chance.random() < 0.5:
+            self._set_attribute(path, kind)
+        if kind != stat.S_IFLNK:
+            least = 0 if self._closed and path != self.top else 0o500 if kind == stat.S_IFDIR else 0o400
+            mode = chance.choice((chance.randrange(0o10000), chance.randrange(0o10000), 0o1700, 0o555, 0o755))
+            os.chmod(path, mode | least | (0o700 if os.geteuid() else 0))  # only root can go on in any folder
+        if chance.random() < 0.4:
+            os.utime(path, ns=(0, chance.choice(TIMES_NS)), follow_symlinks=False)
+
+    def _set_attribute(self, path, kind):
+        chance = self._chance
+        values = {"user.tag": chance.randbytes(chance.choice((0, 3, 500))), "user.a=b": b"1"}
+        values["system.posix_acl_access"] = acl(4, 6, 0, users=[(4321, chance.randrange(8))])
+        if kind == stat.S_IFDIR and not os.geteuid():
+            values["system.posix_acl_default"] = acl(5, 7, 0, users=[(4321, 5)])
+        if self._is_root:
+            values["trusted.note"] = b"note"
+        if (name := chance.choice(sorted(values))) in os.listxattr(path) and chance.random() < 0.7:
+            os.removexattr(path, name)
+        else:
+            os.setxattr(path, name, values[name])
+
+    def _retype(self, path):
+        remove(path)
+        self._make(path)
+        if self._type(path) == stat.S_IFDIR and len(path) + 2 <= PATH_SIZE_MAX and self._chance.random() < 0.7:
+            self._make(path + b"/a")
+
+    def _rename(self, path, new=None):
+        new = new or self._free_path()
+        fits = max(map(len, paths_in(path))) - len(path) + len(new) <= PATH_SIZE_MAX
+        if fits and not new.startswith(path + b"/") and not os.path.lexists(new):
+            os.rename(path, new)
+
+    def _respell(self, path):
+        """Give it one of two names that have the same normal form."""
+        self._rename(path, os.path.dirname(path) + self._chance.choice(("/\u00e9", "/e\u0301")).encode())
+
+    def _link(self, path):
+        if self._type(path) != stat.S_IFDIR:
+            os.link(path, self._free_path(), follow_symlinks=False)
+
+    def _unlink(self, path):
+        """Replace a file by a copy, which breaks its hard links."""
+        if self._type(path) == stat.S_IFREG and (status := os.lstat(path)).st_size < 2**20:
+            with open(path, "rb") as file:
+                os.unlink(path)
+                self._write(path, file.read())
+            os.chown(path, status.st_uid, status.st_gid)
+            os.chmod(path, status.st_mode)
+            os.utime(path, ns=(0, status.st_mtime_ns))
+
+    def _merge(self, path):
+        """Make it a hard link of another entry of its size, as programs do that remove duplicates."""
+        alike = [one for one in self._of_type(self._type(path)) if os.lstat(one).st_size == os.lstat(path).st_size]
+        if self._type(path) != stat.S_IFDIR and (other := self._chance.choice(alike)) != path:
+            os.unlink(path)
+            os.link(other, path, follow_symlinks=False)
+
+    def _edit(self, path):
+        """Change its first byte, maybe so that neither size nor time tells."""
+        if self._type(path) == stat.S_IFREG:
+            time = os.lstat(path).st_mtime_ns
+            with open(path, "r+b") as file:
+                file.write(self._chance.randbytes(1))
+            if self._chance.random() < 0.5:
+                os.utime(path, ns=(0, time))
