@@ -127,3 +127,9 @@ def test_what_another_computer_makes_of_a_record(fields, days, words):
 )
 def test_places_that_a_record_alone_may_not_choose(path, home, delicate):
     assert is_delicate(path, home, "/srv/capsa") is delicate
+
+
+def test_restics_exclusions_are_written_as_ever():
+    folder = replace(DOCUMENTS, exclude_file=("~/x",), exclude_if_present=("t",), exclude_larger_than=9, is_output=True)
+    assert replace(RECORD, folders=(folder,)).encode().hex() == VECTORS["filtered"]
+    assert SettingsRecord.parse(bytes.fromhex(VECTORS["filtered"])).folders == (folder,)

@@ -6,8 +6,9 @@ import sys
 import traceback
 from collections import Counter
 
-from tests.restores.histories import live
+from tests.restores.histories import live, load_code
 
+load_code()
 reached, failed = Counter(), []
 for seed in range(int(sys.argv[1]), int(sys.argv[2])):
     try:

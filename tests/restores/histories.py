@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import os
+import pkgutil
 import random
 import stat
 import tempfile
 import unicodedata
 from collections import Counter
 from contextlib import ExitStack, chdir, contextmanager
+from importlib import import_module
 from pathlib import Path
 from unittest import mock
 
@@ -49,6 +51,15 @@ def acting_as(owner):
         os.setresuid(0, 0, 0)
         os.setresgid(0, 0, 0)
         os.setgroups(groups)
+
+
+def load_code():
+    """Import what the commands import late: the ordinary user may be unable to read this checkout."""
+    for layer in ("api", "client", "core", "node"):
+        for module in pkgutil.walk_packages(import_module(f"capsa.{layer}").__path__, f"capsa.{layer}."):
+            import_module(module.name)
+    import_module("pyfastcdc.cy")
+    live(0)
 
 
 def live(seed, also=lambda history: None) -> Counter:

@@ -11,7 +11,7 @@ import pytest
 
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.core.snapshots.rules import KeepRules, apply_rules
-from capsa.core.snapshots.runs import PINNED, RunRecord, Tally, fewest_files
+from capsa.core.snapshots.runs import PINNED, RunFilters, RunRecord, Tally, covering, fewest_files
 from capsa.core.snapshots.selector import find_exactly, select_snapshots
 from tests.core.snapshots.dated import Snapshot
 
@@ -50,3 +50,16 @@ def test_an_id_tells_snapshots_of_one_second_apart():
     both = [Snapshot(DAY, number=1, id="20261215aa"), Snapshot(DAY, number=2, id="0badcafe11")]
     assert select_snapshots("20261215", both, "", 2 * DAY) == both[:1]
     assert find_exactly(" 0BADCAFE", both, 2 * DAY) == both[1]
+
+
+def test_marks_and_filters_are_written_as_ever():
+    plain = SnapshotRecord.parse(bytes.fromhex(VECTORS["record"]))
+    run = msgspec.structs.replace(
+        RUN, changing=("a/b",), imported=True, filters=RunFilters(b"/a", (b"*.o",), (b"t",), 9)
+    )
+    assert plain.made_by(plain.device, run).encode().hex() == VECTORS["filtered_run"]
+    assert SnapshotRecord.parse(bytes.fromhex(VECTORS["filtered_run"])).run == run
+
+
+def test_folders_stand_for_keys_that_do_not_fit():
+    assert covering(["top/one", *(f"top/volume/{number}/file" for number in range(2000))]) == ("top/one", "top/volume")

@@ -299,7 +299,8 @@ def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iter
 
 def _why_futile(line: str, folder: Path) -> str:
     """Say why a line in a folder's `.capsaignore` cannot match what it seems to mean; nothing if it can."""
-    is_absolute = any(line.startswith(f"/{top}/") and not os.path.lexists(folder / top) for top in folder.parts[1:2])
+    top = "/".join(folder.parts[1:3])  # such as home/ann
+    is_absolute = bool(top) and line.startswith(f"/{top}/") and not os.path.lexists(folder / top)
     if is_absolute or line.startswith(("~/", "$HOME", "${")):
         return "paths begin at this folder, and nothing is expanded. 'backup --exclude-file' reads restic's patterns"
     if not {"", ".", ".."}.isdisjoint(line.removeprefix("/").removesuffix("/").split("/")):

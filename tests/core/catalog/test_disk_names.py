@@ -1,0 +1,39 @@
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from capsa.client.gets.restore import Order
+from capsa.core.catalog.disk_names import exact_names, full_key
+from capsa.core.catalog.notes import describe
+from capsa.core.files.attributes import with_name
+from capsa.core.files.long_keys import shorten
+from capsa.core.files.restore_paths import Selection
+from capsa.errors import RefusedError
+from tests.core.files.test_attributes import PLAIN, VECTORS, version
+
+ANCHOR = "top/" + "/".join(["d" * 238] * 4)
+REST = "e/" + "f" * 100
+
+
+def named(key, name):
+    return describe(version(key), with_name(PLAIN.encode(), name))
+
+
+def test_names_and_long_keys_are_written_as_ever():
+    assert with_name(PLAIN.encode(), "e\u0301".encode()).hex() == VECTORS["named"]
+    assert shorten(f"{ANCHOR}/{REST}") == f"{ANCHOR}/{VECTORS['shortened']}"
+    assert shorten("k" * 1024) == "k" * 1024
+    assert full_key(named(shorten(f"{ANCHOR}/{REST}"), REST.encode())) == f"{ANCHOR}/{REST}"
+
+
+@pytest.mark.parametrize("name", ["e\u0301".encode(), b"..", b"../renamed", b"renamed\0"])
+def test_a_name_counts_only_under_its_own_key(name):
+    assert exact_names(named("top/renamed", name)) == [b"renamed"]
+
+
+@pytest.mark.parametrize("rest", [b"../../../../../../x", b"/etc/x", b"a//b", b"a/."])
+def test_a_forged_long_path_does_not_lead_out(rest):
+    with pytest.raises(RefusedError):
+        Order(Selection("top"), Path(), False, id).place(named(shorten(f"{ANCHOR}/{REST}"), rest))

@@ -1,0 +1,148 @@
+"""Where a restore goes, which files it takes, and how it continues."""
+
+from __future__ import annotations
+
+import errno
+import io
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+
+import pytest
+
+import capsa
+from capsa.client.gets import target_file
+from tests.faces.cli.commands.backing import ann, read, write
+from tests.faces.cli.commands.test_backup import night
+from tests.faces.cli.commands.test_backup_changes import reasons
+from tests.restores.oracle import describe
+
+__all__ = ["ann"]
+pytestmark = pytest.mark.gate
+AS_IT_WAS = {"a": "a", "b": "b", "sub/c": "c"}
+
+
+@pytest.fixture
+def interrupted(ann, monkeypatch):
+    """The id of a snapshot, and the folder as it was: its restore in place ran out of space at `sub/c`."""
+    snapshot, before = ann.backup("--daily", "03:00", "--keep-last", "1")["snapshot"]["id"], describe(b"docs")
+    shutil.rmtree(ann.docs / "sub")
+
+    def full(*_):
+        raise OSError(errno.ENOSPC, "full")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(target_file, "write_at", full)
+        ann("restore", "docs", "--in-place", code=8)
+    return snapshot, before
+
+
+def test_an_interrupted_restore_continues_with_its_snapshot_while_backups_go_on(ann, interrupted):
+    snapshot, before = interrupted
+    assert "The restore of docs" in reasons(ann)
+    write(ann.docs, {"new": "meanwhile"})
+    assert night(ann).snapshot and ann.backup()["gone"] == 0
+    assert ann.keys() == ann.keys("--at", "latest") == {"docs/a", "docs/b", "docs/sub/c", "docs/new"}
+    ann.restore("docs", "--in-place", "--include", "a")
+    assert ann.restore("docs", "-o", "out", code=1)["unread"] == ["docs/sub/c"]
+    assert describe(b"out/docs")[b"/sub"] == before[b"/sub"]
+    done = ann.restore("./docs", "--in-place")
+    assert (done["snapshot"]["id"], done["continued"]) == (snapshot, True)
+    assert {path: one for path, one in describe(b"docs").items() if path != b"/new"} == before
+    assert "The restore" not in reasons(ann)
+    assert night(ann).snapshot and [one["unread"] for one in ann.snapshots()] == [[]]
+
+
+def test_a_dismissed_restore_protects_nothing(ann, interrupted):
+    ann("restore", "docs", "--dismiss")
+    ann("restore", "docs", "--dismiss", code=3)
+    assert (ann.backup()["gone"], len(ann.snapshots()), "The restore" in reasons(ann)) == (1, 1, False)
+
+
+def test_a_path_means_that_path_and_a_name_that_could_be_either_is_refused(ann, monkeypatch):
+    write(ann.folder, {"work/docs/a": "work", "work/docs/b": "work"})
+    ann.backup()
+    ann("backup", "work/docs", "--as", "work-docs")
+    assert ann.restore("work/docs/a", "--in-place")["key"] == "work-docs/a"
+    monkeypatch.chdir("work")
+    assert ann.restore("./docs", "--in-place")["path"] == str(ann.folder / "work" / "docs")
+    assert "./docs" in ann("restore", "docs", "--in-place", code=7).stderr
+    monkeypatch.chdir(ann.home.parent)
+    ann("restore", "./docs", "--in-place", code=3)
+
+
+def test_in_place_goes_where_that_snapshot_came_from(ann):
+    first = ann.backup()["snapshot"]["id"]
+    write(ann.folder, {"other/docs/a": "other"})
+    ann("backup", "other/docs", "--adopt")
+    assert ann.restore("docs", "--in-place", "--at", first)["path"] == str(ann.docs)
+    assert ann.restore("./docs", "--in-place")["snapshot"]["id"] == first
+
+
+def test_a_file_is_found_by_either_form_of_its_name_and_by_its_long_path(ann):
+    deep = "/".join(["d" * 240] * 5)
+    write(ann.docs, files := {"Mu\u0308ller/e\u0301": "x", f"{deep}/f": "deep", f"{deep}/g": "deep"})
+    ann.backup()
+    shutil.rmtree(ann.docs)
+    for name in ("docs/M\u00fcller/\u00e9", f"./docs/{deep}/f", f"docs/{deep[:-241]}"):
+        assert ann.restore(name, "--in-place")["restored"] == 1
+    assert read(ann.docs) == files
+    ann("get", "-r", "docs", "-o", "got")
+    assert read("got/docs") == AS_IT_WAS | files
+    (ann.docs / deep / "g").unlink()
+    ann.backup()
+    assert sum(line["size"] == len("deep") for line in ann("ls").documents) == 1
+
+
+@pytest.mark.parametrize("pattern", ["sub", "/sub/", "docs/sub", "sub/*", "./docs/sub"])
+def test_patterns_limit_what_is_restored_and_what_is_deleted(ann, pattern):
+    write(ann.docs, {"sub/own": "old"})
+    ann.backup()
+    changed = {"a": "mine", "extra": "mine", "sub/own": "mine", "sub/in/own": "mine"}
+    write(ann.docs, {**changed, "sub/c": "garbled", "sub/extra": ""})
+    done = ann.restore(
+        "docs", "--in-place", "--overwrite", "--delete", "--yes", "--include", pattern, "--exclude", "own"
+    )
+    assert (read(ann.docs), done["unmatched"]) == (AS_IT_WAS | changed, [])
+
+
+def test_into_is_exactly_that_folder_and_gets_only_the_folders_of_included_files(ann):
+    write(ann.docs, {"other/d": "d"})
+    (ann.docs / "sub").chmod(0o750)
+    ann.backup()
+    assert ann.restore("docs", "--into", "x/y", "--include", "c", "--include", "typo")["unmatched"] == ["typo"]
+    assert describe(b"x/y") == {path: describe(b"docs")[path] for path in (b"", b"/sub", b"/sub/c")}
+    ann.restore("docs/a", "--into", "x/y", "--delete")
+    assert read("x") == {"y/a": "a", "y/sub/c": "c"}
+    ann("restore", "docs", "--into", "none", "--include", "typo", code=3)
+
+
+def test_a_tar_stream_names_what_it_cannot_hold(ann):
+    os.mknod(ann.docs / "socket", 0o140600)
+    ann.backup()
+    with capsa.Client(ann.home) as client:
+        done = client.restore_as_tar("docs", out := io.BytesIO(), exclude=["b"])
+    with tarfile.open(fileobj=io.BytesIO(out.getvalue())) as archive:
+        assert archive.getnames() == ["docs", "docs/a", "docs/sub", "docs/sub/c"]
+        assert archive.extractfile("docs/sub/c").read() == b"c"
+    assert (done.complete, done.failure.startswith("docs/socket")) == (False, True)
+
+
+@pytest.mark.full
+def test_tar_extracts_the_stream_exactly(ann):
+    write(
+        ann.docs, {"sub-x": "", "large": "x" * 3_000_001, "/".join(["e\u0301" * 80] * 8): "deep", "caf\udce9\n": "odd"}
+    )
+    os.link(ann.docs / "a", ann.docs / "sub" / "twin")
+    os.mkfifo(ann.docs / "pipe")
+    (ann.docs / "sub" / "link").symlink_to("./" + "t" * 200 + "/")
+    os.setxattr(ann.docs / "b", "user.a=b", b"\xff\0")
+    os.utime(ann.docs / "b", ns=(0, -1_500_000_000))
+    ann.backup()
+    Path("out").mkdir()
+    line = f"{sys.executable} -m capsa --home {ann.home} restore docs -o - | tar -xp --xattrs -C out"
+    subprocess.run(["bash", "-o", "pipefail", "-c", line], check=True)
+    assert describe(b"out/docs") == describe(b"docs")

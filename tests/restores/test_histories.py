@@ -1,0 +1,51 @@
+from __future__ import annotations
+
+import os
+import subprocess
+
+import pytest
+
+from tests.restores.histories import live, load_code
+from tests.restores.oracle import describe, differences
+from tests.restores.trees import FIXED, remove
+
+SEEDS = [pytest.param(number, marks=pytest.mark.gate if number < 12 else pytest.mark.full) for number in range(40)]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _loaded():
+    load_code()
+
+
+@pytest.mark.parametrize("number", SEEDS)
+def test_a_restore_is_identical_or_names_each_difference(fresh_seed, number):
+    reached = live(fresh_seed + number)
+    assert reached["over a changed folder: identical"] + reached["over a changed folder: named differences"] == 1
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("seed", range(0, 40, 2))
+def test_rsync_and_restic_agree(seed):
+    def compare(history):
+        source, copy, other = (os.fsdecode(tree.top) for tree in (history.source, history.copy, history.older))
+        assert history.capsa("restore", "tree", "-o", "b", "--privileged").code == 0
+        assert (
+            call("rsync", "-aHAX", "--numeric-ids", "--checksum", "-n", "-i", "--delete", f"{source}/", f"{copy}/")
+            == b""
+        )
+        call("restic", "init")
+        call("restic", "backup", "tree", cwd="a")
+        call("restic", "restore", "latest", "--target", "c", check=False)
+        original, restored = describe(history.source.top), describe(history.older.top)
+        # restic leaves out sockets, and some attributes and links. Where it is right, the two restores must be alike.
+        right = original.keys() - differences(original, restored, ["holes"]).keys()
+        assert len(right) >= FIXED
+        assert right.isdisjoint(differences(restored, describe(history.copy.top), ["holes"]))
+        remove(os.fsencode(other))
+
+    live(seed, compare)
+
+
+def call(*words, cwd=None, check=True):
+    restic = {"RESTIC_REPOSITORY": os.path.abspath("restic"), "RESTIC_PASSWORD": "dummy", "HOME": os.getcwd()}
+    return subprocess.run(words, cwd=cwd, env=os.environ | restic, stdout=subprocess.PIPE, check=check).stdout
