@@ -89,6 +89,7 @@ class History:
     def __init__(self, folder, chance, owner):
         self.folder, self.chance, self.owner = folder, chance, owner
         self.reached = Counter({"as an ordinary user" if owner[0] else "as root": 1})
+        self.is_watched = chance.random() < 0.25
         closed = not os.geteuid() and (not owner[0] or chance.random() < 0.4)
         for name in ("", "a", "b", "c"):
             (folder / name).mkdir(exist_ok=True)
@@ -104,6 +105,9 @@ class History:
     def run(self, also):
         chance, source, days = self.chance, self.source, []
         assert self.capsa("init", "--name", "Ann", "--copies", "0").code == 0
+        if self.is_watched:
+            Path("home/capsa.toml").write_text('[[keep]]\nfolder = "~/a/tree"\nwatch = true\nmirror = true\n')
+            os.chown("home/capsa.toml", *self.owner)
         source.plant()
         if not os.geteuid():
             os.chmod("a", chance.choice((0o755, 0o555, 0o111, 0o311)))
@@ -112,7 +116,7 @@ class History:
             if day and chance.random() < 0.85:
                 source.change()
             state = describe(source.top)
-            days.append((self.back_up(state), state))
+            days.append((self.back_up(state, is_first=not day), state))
         self.restore("into an empty folder", state, self.copy, *chance.choice((("-o", "b"), ("--into", "b/tree"))))
         also(self)
         self.restore("over the unchanged folder", state, source, "--in-place", *chance.choice(((), FORCED)))
@@ -124,22 +128,24 @@ class History:
             snapshot, then = chance.choice(earlier)
             self.restore("over a later state", then, self.copy, "-o", "b", "--at", snapshot, *FORCED, "--no-backup")
 
-    def back_up(self, state):
+    def back_up(self, state, *, is_first):
         """Back up by hand and return the id of the snapshot, or as the node does."""
-        if self.chance.random() < 0.6:
+        if self.chance.random() < (0.2 if self.is_watched else 0.6):
             outcome = self.capsa("backup", "a/tree")
             assert outcome.code == 0 or (outcome.code == 1 and self.is_closed(state)), outcome.stderr
             return outcome.last["snapshot"]["id"]
 
+        between = self.is_watched and not is_first
+
         async def night():
             rule = replace(new_rule(self.folder / "a" / "tree", "tree"), movable=self.chance.random() < 0.5)
             async with connect_home(self.folder / "home", unlock=unlock_with(None)) as connection:
-                return await keep_folder(connection, RunOrder("", rule, FolderHistory(), 0.0, snapshot=True))
+                return await keep_folder(connection, RunOrder("", rule, FolderHistory(), 0.0, snapshot=not between))
 
         with acting_as(self.owner), mock.patch.dict(os.environ, HOME=str(self.folder)):
             done = asyncio.run(night())
         assert not done.kept_back and (not done.failed or self.is_closed(state)), done
-        self.reached["scheduled backups"] += 1
+        self.reached["backups between snapshots" if between else "scheduled backups"] += 1
         return None
 
     def is_closed(self, state):

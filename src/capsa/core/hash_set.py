@@ -14,15 +14,17 @@ class HashSet:
 
     def __init__(self) -> None:
         self._buckets = defaultdict[int, bytearray](bytearray)
+        self._count = 0
 
     def add(self, member: Hashable) -> None:
         """Add a member, unless it is there."""
         bucket, mark = _place(member)
         if mark not in (marks := self._buckets[bucket]):
             marks += mark
+            self._count += 1
 
-    def __bool__(self) -> bool:
-        return bool(self._buckets)
+    def __len__(self) -> int:
+        return self._count
 
     def __contains__(self, member: Hashable) -> bool:
         bucket, mark = _place(member)

@@ -126,7 +126,7 @@ async def add_later_files(
 ) -> tuple[Contents, int]:
     """Return the contents of snapshots with the files under a key that watched folders stored since, and their number.
 
-    Most runs of such a folder make no snapshot. The files that were deleted since are still shown.
+    Most runs of such a folder make no snapshot; one that finds a file gone makes an interim snapshot.
     """
     later: list[VersionEntry] = []
     for snapshot in snapshots:
@@ -180,7 +180,7 @@ def _is_readable(verified: VerifiedVersion) -> bool:
 def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
     """Name each file or folder that a backup does not have as it was at its time."""
     return [
-        *(f"{key} was not read for this backup, so it is older or missing." for key in unread),
+        *(f"{key} was not read in full for this backup, so its content may be older or missing." for key in unread),
         *(f"{key} changed while this backup read it, so it may be inconsistent." for key in changing),
     ]
 

@@ -23,13 +23,15 @@ from capsa.client.batches import abatched
 from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.gets.restore import hard_link_identity
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
+from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored
 from capsa.client.puts.mounts import CACHE_TAG, Mounts
-from capsa.client.puts.walk import Skipped, walk
+from capsa.client.puts.walk import Skipped, find_tag, job_at, walk
 from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.filenames import plain, spell_target
 from capsa.core.files.long_keys import is_shortened, shorten
 from capsa.core.files.names import SEPARATOR, folders_of
@@ -61,6 +63,11 @@ class DiskComparison:
         self._tree = TargetTree(self._order.target)
         self._run = snapshot.run if snapshot else None
         self._top = snapshot.prefix if snapshot else plan.summary.key
+        self._filters = self._run.filters if self._run else None
+        self._tags = [CACHE_TAG, *map(os.fsdecode, self._filters.tags if self._filters else ())]
+        self._tag_names = {tag.partition(":")[0] for tag in self._tags}
+        self._tagged: list[tuple[str, Path]] = []
+        """The key of each restored folder that has a file with the name of a tag, and that file's path."""
         self._flaws = {*plan.summary.unread, *plan.summary.changing}
         self._wanted = HashSet()
         """All paths that are restored, each with whether it is a folder."""
@@ -106,8 +113,10 @@ class DiskComparison:
                 self._note_wanted(version)
         if status is None:
             return
-        if stat.S_ISDIR(status.st_mode) and self.is_restored_folder(str(path)):
+        if stat.S_ISDIR(status.st_mode):
             await self._find_extra(str(path), done.key, on_enter)
+        elif self.is_restored_folder(str(path)):
+            self.extra.append(job_at(str(path), done.key, AttributeReader()))
         with closing(self._tree):
             files = (one async for one in self._order.versions(self._contents) if not one.is_folder_metadata)
             async for some in abatched(files, _TOGETHER):
@@ -120,6 +129,8 @@ class DiskComparison:
         with suppress(CapsaError):  # the restore reports a name that it cannot write
             path = str(self._tree.path_of(self._order.place(version)))
             self._wanted.add((path, version.kind is Kind.FOLDER))
+            if path.rpartition(os.sep)[2] in self._tag_names:
+                self._tagged.append((version.key.rpartition(SEPARATOR)[0], Path(path)))
             while (path := path.rpartition(os.sep)[0]) and not self.is_restored_folder(path):
                 self._wanted.add((path, True))
 
@@ -181,15 +192,19 @@ class DiskComparison:
     # --- extra files
 
     async def _find_extra(self, folder: str, key: str, on_enter: Callable[[str], None]) -> None:
-        run, filters = self._run, self._run.filters if self._run else None
+        run, mounted = self._run, {f"{key}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
+        spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
+        for tagged, tag in (one for one in self._tagged if one[0] != self._top and one[0] not in spared):
+            if len(await self._contents.views(KeyRange.under(tagged + SEPARATOR), 2)) == 1:
+                spared.add(tagged)  # the record names only the first few folders whose content was skipped
+            elif CACHE_TAG in self._tags and find_tag(str(tag.parent), [tag.name], [CACHE_TAG]):
+                self._tags.remove(CACHE_TAG)  # the backup has stored caches
         borders = replace(
             make_sources([folder], key, homes=[self._connection.home.root]).borders,
             specials=True,
-            tags=(CACHE_TAG, *map(os.fsdecode, filters.tags if filters else ())),
-            size_max=filters.size_max if filters else None,
+            tags=self._tags,
+            size_max=self._filters.size_max if self._filters else None,
         )
-        mounted = {f"{key}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
-        spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
         found = walk(folder, key, borders=borders, on_enter=on_enter)
         while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _TOGETHER))):
             for one in some:

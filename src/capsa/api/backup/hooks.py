@@ -17,6 +17,7 @@ from capsa.errors import CapsaError, NotFoundError, from_os_error
 
 _STDERR: Final = 2
 _LOOK_S: Final = 60.0
+_PIPELINE_HINT: Final = " Every command of a pipeline must succeed; one that head or grep -q cuts short has failed."
 
 
 async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: Callable[[float], None]) -> None:
@@ -45,7 +46,7 @@ async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: C
                 process.terminate()
     if code := process.returncode:
         how = f"ended with exit code {code}" if code > 0 else f"was ended by signal {-code}"
-        hint = "Run it by itself to see why." + " Every command of a pipeline must succeed." * ("|" in command)
+        hint = "Run it by itself to see why." + _PIPELINE_HINT * ("|" in command)
         raise CapsaError(f"The command of --{name} {how}.", hint)
 
 

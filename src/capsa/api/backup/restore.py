@@ -243,8 +243,7 @@ class _Writer:
         async with aclosing(results):
             async for file in results:
                 if isinstance(file, FailedFile):
-                    is_lost = isinstance(file.error, IntegrityError | NotFoundError)
-                    self.has_work_left |= file.key in found.missing and not is_lost
+                    self.has_work_left |= file.key in found.missing and _may_pass(file.error)
                     self._tally.fail(file.key, self._explain(file.key, file.error))
                     continue
                 self._tally.add(file)
@@ -307,6 +306,13 @@ class _Writer:
         else:
             hint = "Add --overwrite to replace it."
         return RefusedError(error.message, hint)
+
+
+def _may_pass(error: CapsaError) -> bool:
+    """Whether a repeat may succeed as it is: the file is not lost, and nothing is in its way."""
+    if isinstance(error, RefusedError):
+        return isinstance(error.__cause__, PermissionError)
+    return not isinstance(error, IntegrityError | NotFoundError)
 
 
 async def _new_saved_folder(connection: HomeConnection) -> str:

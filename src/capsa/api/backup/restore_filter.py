@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -33,6 +35,7 @@ class RestoreFilter:
         self._folders = set[str]()
         """Those on the way to a wanted file: they get their times and permissions, too."""
         self._unwanted_files = HashSet()
+        self._starts: list[str] = []
         self._patterns: list[Exclusions] = []
         self._including = self._excluding = NO_RULES
 
@@ -41,6 +44,7 @@ class RestoreFilter:
         folder = str(path.absolute())
         self._patterns = [Exclusions([*self._readings(some)], [folder]) for some in (self._include, self._exclude)]
         self._including, self._excluding = (one.of(folder) for one in self._patterns)
+        self._starts = [*map(_fixed_start, self._patterns[0].patterns_of(folder))]
 
     async def survey(self, contents: Contents) -> None:
         """Count the wanted `files`."""
@@ -73,7 +77,10 @@ class RestoreFilter:
         """Whether a file or a folder with unknown content may hold something that is to be restored."""
         if not lies_in(key, self._key):
             return lies_in(self._key, key)
-        return key not in self._unwanted_files and not self._matches(self._excluding, key, is_folder=True)
+        if key in self._unwanted_files or self._matches(self._excluding, key, is_folder=True):
+            return False
+        path = plain(key[len(self._key) :]) + SEPARATOR
+        return not self._include or any(path.startswith(start) or start.startswith(path) for start in self._starts)
 
     def _matches(self, rules: Rules, key: str, *, is_folder: bool) -> bool:
         if not rules.has_patterns or (key == self._key and is_folder):
@@ -88,3 +95,10 @@ class RestoreFilter:
             yield pattern
             if pattern.startswith(self._key + SEPARATOR) and (rest := pattern[len(self._key) :]).strip(SEPARATOR):
                 yield rest
+
+
+def _fixed_start(pattern: str) -> str:
+    """Return what every path begins with that a pattern matches, from the slash before the restored folder's files."""
+    if SEPARATOR not in pattern.rstrip(SEPARATOR):
+        return SEPARATOR
+    return SEPARATOR + re.split(r"[*?\[\\ ]", unicodedata.normalize("NFC", pattern).lstrip(SEPARATOR))[0]

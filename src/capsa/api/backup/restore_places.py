@@ -13,53 +13,71 @@ from capsa.api.home.places import absolute, doubt_about, find_place, local, with
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import name_of, part_of, status_of
+from capsa.client.gets.restore import selected
 from capsa.client.puts.walk import shown
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import exact_names
 from capsa.core.files.long_keys import shorten
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, as_key, folders_of, overlap
 from capsa.core.files.restore_paths import Selection
+from capsa.core.snapshots.selector import shows
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 
 async def find_key(
-    connection: HomeConnection, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool
+    connection: HomeConnection, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool, at: object = None
 ) -> tuple[str, Path | None]:
     """Return the key that a text means, and the path if it is one. A bare name is a key, if anything has that key."""
     contents = await connection.contents()
     is_path = what in (".", "..") or what.startswith(("/", "./", "../", "~/"))
     try:
         path = absolute(local(what) if is_path else what)
-        at_path = _name_at(connection.home.root, path, snapshots) if what else ""
+        names = _names_at(connection.home.root, path, snapshots) if what else []
     except FileNotFoundError:  # the working directory was deleted, which may be why the owner restores
-        path, at_path = Path(what), ""
-    if is_path and at_path:
-        return await _spelled(contents, at_path), path
+        path, names = Path(what), []
+    keys = [await _spelled(contents, name) for name in names]
+    if is_path and keys:
+        return await _with_newest_backup(connection, keys, snapshots, at), path
     if is_path and in_place:
         hint = f"'capsa snapshots' lists the backups. To restore one there, give its name and --into {quote(what)}."
         raise NotFoundError(f"No backup was made of {shown(str(path))}.", hint)
     if not (key := await _spelled(contents, what)):
         raise UsageError("No backup was named.", "'capsa snapshots' lists the folders that have one.")
-    if not at_path or (other := await _spelled(contents, at_path)) == key:
+    if not keys or key in keys:
         return key, None
     if not any(overlap(key, one.prefix) for one in snapshots) and not await anext(contents.scan_folder(key), None):
-        return other, path
+        return await _with_newest_backup(connection, keys, snapshots, at), path
     if in_place and status_of(path):
         raise RefusedError(
-            f"{key} is the name of one backup, but the path of another one, {other}.",
+            f"{key} is the name of one backup, but the path of another one, {keys[0]}.",
             f"Write {quote(f'./{what}')} for the path here, or the full path of the other.",
         )
     return key, None
 
 
-def _name_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> str:
-    """Return the name under which this or another computer has backed up a path; nothing if none has."""
-    folders = {folder: one.prefix for one in snapshots if (folder := _folder_of(one))}
-    for there in (path, without_links(path.parent) / path.name):
-        elsewhere = ((folder, folders[folder]) for folder in (there, *there.parents) if folder in folders)
-        if found := find_place(root, there) or next(elsewhere, None):
-            return SEPARATOR.join((found[1], *there.relative_to(found[0]).parts))
-    return ""
+def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> list[str]:
+    """Return the names of a path in the backups of all folders around it: this computer's, or else another's."""
+    paths = (path, without_links(path.parent) / path.name)
+    around = [(there, folder) for there in paths for folder in (there, *there.parents)]
+    folders = dict(filter(None, (find_place(root, folder) for _, folder in around)))
+    folders = folders or {folder: one.prefix for one in snapshots if (folder := _folder_of(one))}
+    names = (SEPARATOR.join((folders[top], *there.relative_to(top).parts)) for there, top in around if top in folders)
+    return [*dict.fromkeys(names)]
+
+
+async def _with_newest_backup(
+    connection: HomeConnection, keys: Sequence[str], snapshots: Sequence[StoredSnapshot], at: object
+) -> str:
+    """Return that key of one path which the snapshot with the id `at` shows, or else the newest backup."""
+    named = [one for one in snapshots if at and one.id.startswith(str(getattr(at, "id", at)))]
+    for snapshot in newest_first(named or snapshots) if keys[1:] else ():
+        for key in (one for one in keys if shows(snapshot, one)):
+            with unless_unreadable():
+                if not await anext(selected(open_snapshot(connection.link, snapshot), Selection(key)), None):
+                    continue
+            return key
+    return keys[0]
 
 
 async def _spelled(contents: Contents, name: str) -> str:
@@ -113,7 +131,7 @@ def find_origin(
     source = snapshot if _folder_of(snapshot) else last_backup(showing)
     if typed is not None:
         noted = find_place(root, typed)
-        inner = names[(noted[1] if noted else source.prefix if source else key).count(SEPARATOR) + 1 :]
+        inner = names[(source.prefix if source else noted[1] if noted else key).count(SEPARATOR) + 1 :]
         top = (typed, *typed.parents)[min(len(inner), len(typed.parents))]
         inner = typed.relative_to(top).parts if os.path.lexists(typed) else inner
     elif source and (folder := _folder_of(source)):

@@ -135,7 +135,7 @@ async def plan_restore(
     """Plan the restore of a key or path into the folder `target`; without that or `into`, to where it came from."""
     root, into, at = connection.home.root, options.get("into"), options.get("at")
     snapshots, in_place = await find_snapshots(connection), target is None and into is None
-    key, typed = await find_key(connection, what, snapshots, in_place=in_place)
+    key, typed = await find_key(connection, what, snapshots, in_place=in_place, at=at)
     showing, chosen = [one for one in snapshots if shows(one, key)], RestoreFilter(key, options)
     done = RestoreSummary(key, "")
 

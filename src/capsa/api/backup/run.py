@@ -44,7 +44,7 @@ from capsa.client.copies.replication import glance_at_summary
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.copies.grades import Grade
@@ -53,6 +53,7 @@ from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
@@ -209,7 +210,6 @@ class _Run:
         self._done = BackupSummary(order.rule.key, order.rule.folder)
         self._sources = sources
         self._all = replace(sources, findings=None)
-        self._has_made_way = False
         self._is_unshown = self._has_shown = False
         """Whether a deleted file is missing from every snapshot; whether a snapshot was made for such files."""
         self._suspects_loss = self._deletions_wait = False
@@ -218,7 +218,8 @@ class _Run:
 
     async def run(self) -> BackupSummary:
         order, rule, done = self._order, self._rule, self._done
-        snapshot, rest = await RunSnapshot.open(self._connection, self._sources, rule.folder), None
+        snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder, interim=not order.may_snapshot)
+        rest = None
         if order.may_snapshot and not order.dry_run:
             rest = await self._look_when_quiet()
             await self._look_for_losses(snapshot.before)
@@ -231,8 +232,10 @@ class _Run:
         else:
             await snapshot.check_not_emptied()
         await self._store(rest.tree.size if rest else None)
-        if not (order.may_snapshot or self._has_made_way or snapshot.has_new_flaws()):
-            return done  # a restore adds these files to the last snapshot
+        if not order.may_snapshot:  # a restore adds the files that this run stored to the last snapshot
+            if snapshot.before and snapshot.is_needed_at_once(await snapshot.compare()):
+                await self._forget_interims(snapshot, await snapshot.make(owns=True))
+            return done
         try:
             await self._finish(snapshot)
             if not order.dry_run:
@@ -339,7 +342,7 @@ class _Run:
             done.sent += result.size * (result.what != "unchanged")
             done.new, done.changed = done.new + (result.what == "new"), done.changed + (result.what == "changed")
         elif isinstance(result, RemovedFile):
-            done.stored, self._has_made_way = done.stored + 1, True
+            done.stored += 1
 
     async def _finish(self, snapshot: RunSnapshot) -> None:
         connection, rule, order, done = self._connection, self._rule, self._order, self._done
@@ -379,6 +382,8 @@ class _Run:
         with suppress(CapsaError):  # the backup is complete, and the keep rules look for themselves
             late = await find_late_backups(connection, await find_snapshots(connection))
             done.late = next((Snapshot.of(one) for one in late if one.prefix == rule.key), None)
+        if done.snapshot:
+            await self._forget_interims(snapshot, done.snapshot)
         if rule.forget and done.snapshot:
             with suppress(CapsaError):  # the next snapshot is another chance
                 forgotten = await forget_snapshots(
@@ -397,6 +402,13 @@ class _Run:
             await compact_if_due(connection)
         if order.by_hand:
             await name_holders(connection, done)
+
+    async def _forget_interims(self, snapshot: RunSnapshot, made: Snapshot) -> None:
+        """Forget the interim snapshots before a new one, except those that every keep rule would spare."""
+        if ids := [one.id for one in snapshot.interims]:
+            with suppress(CapsaError):  # the next snapshot is another chance
+                choice = SnapshotChoice([*ids, made.id])
+                await forget_snapshots(self._connection, choice, KeepRules(last=1), with_versions=False)
 
     async def _follow_deletions(self, before: Before) -> None:
         """Take what is gone out of the view; if that cannot be, the snapshot is right all the same."""
@@ -422,8 +434,10 @@ class _Run:
                 raise CopiesPendingError(len(waiting))
 
     async def _look_for(self, views: Sequence[KeyView]) -> None:
-        """Note whether snapshots show the current versions of some keys."""
-        needed = await NeededData.open(self._connection.link, await self._connection.contents())
+        """Note whether lasting snapshots show the current versions of some keys."""
+        link, contents = self._connection.link, await self._connection.contents()
+        lasting = [one for one in await read_snapshots(link, contents) if not one.interim]
+        needed = await NeededData.open(link, contents, lasting)
         shown = needed.pages.versions([KeyRange.only(view.key) for view in views])
         dots = {version.dot async for version, _ in shown if version.claim != UNCLAIMED}
         self._is_unshown |= any(view.versions[0].dot not in dots for view in views)

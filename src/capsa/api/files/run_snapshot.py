@@ -62,15 +62,25 @@ class RunSnapshot:
         """The keys of the disks in the folder that are not mounted, and keep their files."""
         self.is_overtaken = False
         """Whether a version that the run read is no longer the current one."""
+        self.interims: list[StoredSnapshot] = []
+        """The interim snapshots that this one replaces."""
+        self._is_interim = self._follows_interim = self._lacks_later = False
 
     @classmethod
-    async def open(cls, connection: HomeConnection, sources: PutSources, path: str) -> RunSnapshot:
-        """Find the snapshot before, and the disks that it had and that are away now."""
+    async def open(
+        cls, connection: HomeConnection, sources: PutSources, path: str, *, interim: bool = False
+    ) -> RunSnapshot:
+        """Find the snapshot before, and the disks that it had and that are away now.
+
+        Unless this one is `interim`, it is compared with the last regular snapshot.
+        """
         key, here = sources.key_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
         series = [one for one in await find_snapshots(connection) if one.prefix == key and one.maker in own]
         earlier = newest_first(one for one in series if (one.run or not one.name) and not one.imported)
-        run = cls(connection, sources, path, next(iter(earlier), None))
+        run = cls(connection, sources, path, next((one for one in earlier if interim or not one.interim), None))
+        run.interims = [one for one in earlier if one.interim and one.maker == here]
+        run._is_interim, run._follows_interim = interim, any(one.interim for one in earlier[:1])
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
         if (before := run.before) and before.run and (before.maker, before.run.folder) == (here, portable(path)):
             run.away = sorted(set(before.run.disks) - run._disks(mounts).keys())
@@ -78,9 +88,9 @@ class RunSnapshot:
 
     async def check_not_emptied(self, *, nearly: bool = True) -> None:
         """Raise `RefusedError` if the folder has lost all its files, or `nearly`, as when its disk is not mounted."""
-        if self._sources.streams or self._sources.unfinished:
+        if self._sources.streams:
             return
-        files = self.before.record.files if self.before else 0
+        files = max(0, self.before.record.files - len(self._sources.unfinished)) if self.before else 0
         fewest = min(files, 1) if self.away or not (nearly and self.before and self.before.run) else fewest_files(files)
         if not fewest or (found := await self._connection.workers.run(Lane.SEAL, self._count, fewest)) == fewest:
             return
@@ -172,6 +182,7 @@ class RunSnapshot:
             whole=fits and not has_filters,
             changing=covering(within(findings.changing | still_marked), CHANGING_SIZE_MAX),
             filters=filters if fits and has_filters else None,
+            interim=self._is_interim,
         )
 
     def _shown(self, view: KeyView) -> Sequence[VersionEntry]:
@@ -198,16 +209,21 @@ class RunSnapshot:
         may_be_renamed = version.kind is Kind.FILE and (version.size, version.mtime_ns) in sources.unstored
         if is_carried := version.key in sources.unfinished or (may_be_renamed and bool(findings.failed)):
             findings.passed.add(version.key)
+        elif self.before and self.before.run:
+            self._lacks_later |= version.lamport > self.before.run.lamport
         return is_carried
 
-    def has_new_flaws(self) -> bool:
-        """Whether files are unread or marked which the snapshot before does not name."""
+    def is_needed_at_once(self, tally: Tally) -> bool:
+        """Whether the snapshot before, with the files that were stored since, would restore the folder wrongly.
+
+        That is so if a file is gone, such as the journal of a database, or if other files are unread or marked.
+        """
         now, before = self.record(owns=True), (self.before and self.before.run) or RunRecord(b"")
-        return not ({*now.unread} <= {*before.unread} and {*now.changing} <= {*before.changing})
+        return tally.gone > 0 or self._lacks_later or (now.unread, now.changing) != (before.unread, before.changing)
 
     def is_as_before(self, tally: Tally) -> bool:
         """Whether this computer's last run has made the same snapshot already."""
-        if (before := self.before) is None or before.run is None or tally.differs:
+        if (before := self.before) is None or before.run is None or tally.differs or self._follows_interim:
             return False
         looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters")
         return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))

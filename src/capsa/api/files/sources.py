@@ -80,8 +80,8 @@ class PutSources(Struct, frozen=True):
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
     def lies_in_folder(self, key: str) -> bool:
-        """Whether a file was found in a folder, rather than named."""
-        prefixes = [self.key_of(path) for path in self.paths if is_folder(path)]
+        """Whether a file was found in a folder, or is the source of a backup, rather than named to a put."""
+        prefixes = [self.key_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
         return any(not prefix or f"{key}/".startswith(f"{prefix}/") for prefix in prefixes)
 
     def _found(self, path: str) -> Iterator[Found]:

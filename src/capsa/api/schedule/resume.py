@@ -155,9 +155,8 @@ async def _plan_restore(
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
-    return (backup, record, contents, done), Choice.FALLBACK if snapshot and snapshot is not backup.snapshots[
-        0
-    ] else Choice.NEWEST
+    is_fallback = snapshot is not None and snapshot is not backup.snapshots[0]
+    return (backup, record, contents, done), Choice.FALLBACK if is_fallback else Choice.NEWEST
 
 
 async def resume_backup(
@@ -300,7 +299,7 @@ def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: L
         return
     if snapshot is not backup.snapshots[0]:
         used = show_moment(snapshot.created)
-        yield f"The backup of {newest} has files that no computer that answers has; that of {used} is used."
+        yield f"The backup of {newest} could not be read in full when the restore began; that of {used} is used."
     if later.readable:
         files = f"{count_of(later.readable, 'file')} stored after the last whole backup, or left out of it"
         yield f"Not restored: {files} ({_listed(later.first, later.readable)})."

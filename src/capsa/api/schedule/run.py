@@ -94,7 +94,7 @@ async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)
     done = run_of(summary)
-    if order.snapshot or done.snapshot:
+    if order.snapshot:
         return done
     return msgspec.structs.replace(done, changed=done.changed or history.changed, kept_back=history.kept_back)
 

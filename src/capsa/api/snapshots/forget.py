@@ -63,11 +63,12 @@ async def forget_snapshots(
     *,
     preview: bool = False,
     measure: bool = False,
+    with_versions: bool = True,
 ) -> ForgetResult:
     """Forget the chosen snapshots, except those that the rules `keep`; with `preview`, only judge them.
 
-    Versions that only they show go into the bin. What that frees is counted only with `measure`. Raises
-    `NotFoundError` if an id or a name fits no snapshot.
+    `with_versions`, the earlier versions that only they show go into the bin. What that frees is counted only with
+    `measure`. Raises `NotFoundError` if an id or a name fits no snapshot.
     """
     if not choice.ids and not choice.names and keep is None:
         raise UsageError("No snapshots were chosen.", "Name some, or give rules that say which to keep.")
@@ -104,7 +105,7 @@ async def forget_snapshots(
     going = [one.snapshot for one in judged if one.snapshot.id not in kept]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
     if going and not preview:
-        await _forget(connection, {one.id for one in going}, by_rules=keep is not None)
+        await _forget(connection, {one.id for one in going}, by_rules=keep is not None, with_versions=with_versions)
         await find_late_backups(connection, [one for one in found if one not in going])  # a forgotten one is not named
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
@@ -137,16 +138,17 @@ def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> 
     return list({one.entry.key: one for one in named or found}.values())
 
 
-async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool) -> None:
+async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool, with_versions: bool) -> None:
     """Look the snapshots up again with the lock: a compaction or a repair may have rewritten them meanwhile."""
     async with snapshot_service(connection) as service:
         contents = await connection.contents()
         found = await read_snapshots(connection.link, contents, with_unreadable=True)
         contents.check_whole(NOT_FORGOTTEN)
         going = [one for one in found if one.id in ids]
-        staying = await NeededData.open(connection.link, contents, [one for one in found if one.id not in ids])
-        earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), staying)
-        await earlier.remove(await find_shown_only_by(going, staying), by_rules=by_rules)  # first: a repeat goes on
+        if with_versions:  # first, so that a repeat goes on
+            staying = await NeededData.open(connection.link, contents, [one for one in found if one.id not in ids])
+            earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), staying)
+            await earlier.remove(await find_shown_only_by(going, staying), by_rules=by_rules)
         await service.forget(going)
     if (count := (await glance_at_summary(connection.link)).count) and not ids.isdisjoint(count.damaged):
         await count_needed(connection)

@@ -7,6 +7,7 @@ the folder do not take the missing files for deleted.
 from __future__ import annotations
 
 import os
+import stat
 from contextlib import suppress
 from pathlib import Path
 from shlex import quote
@@ -19,6 +20,7 @@ from msgspec import Struct
 from capsa.api.home.places import without_links
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.core.files.names import lies_in, overlap
+from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError
 
@@ -49,9 +51,16 @@ class UnfinishedRestore(Struct, frozen=True, array_like=True):
 
 
 def read_unfinished(root: Path) -> list[UnfinishedRestore]:
-    """Return the unfinished restores. One into another place than the original ends when that place is deleted."""
+    """Return the unfinished restores. One into another place than the original ends when its files are deleted."""
     found = HomeNotes(root).read_all(_PREFIX, UnfinishedRestore)
-    return [one for one in found if one.in_place or os.path.lexists(one.target)]
+    return [one for one in found if one.in_place or _has_begun(one.path)]
+
+
+def _has_begun(path: Path) -> bool:
+    """Whether there is a trace of a restore to this path: a part file, a private folder, or a folder with content."""
+    with suppress(OSError):
+        return stat.S_IMODE(path.lstat().st_mode) == stat.S_IRWXU or not path.is_dir() or any(path.iterdir())
+    return os.path.lexists(path.with_name(f".{path.name}{PART_SUFFIX}"))
 
 
 def note_begun(root: Path, restore: UnfinishedRestore) -> None:

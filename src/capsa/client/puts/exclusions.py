@@ -92,6 +92,8 @@ class Rules(Struct, frozen=True):
     warn: Callable[[str], None] = lambda text: None
     """Called with a sentence for each line of a `.capsaignore` that cannot match what it seems to mean."""
 
+    reads_ignore_files: bool = True
+
     @property
     def has_patterns(self) -> bool:
         return bool(self.levels or self.listed)
@@ -145,6 +147,7 @@ class Exclusions:
         self._patterns = tuple(patterns)
         self.listed: tuple[str, ...] = ()
         """The patterns of exclude files."""
+        self.reads_ignore_files = True
         self.warnings: list[str] = []
         """The first few sentences about lines that cannot match what they seem to mean."""
         self._tops = {folder: _tops(folder) for folder in folders} if patterns else {}
@@ -161,7 +164,8 @@ class Exclusions:
         meant = [(given, pattern) for given in self._patterns for pattern in self._within(given, folder)]
         watched = [(given, Rules.of([pattern])) for given, pattern in meant]
         rules = Rules.of([pattern for _, pattern in meant]).with_listed(self.listed, str(Path(folder).absolute()))
-        return replace(rules, notice=partial(self._notice, watched) if meant else None, warn=self.warn)
+        notice = partial(self._notice, watched) if meant else None
+        return replace(rules, notice=notice, warn=self.warn, reads_ignore_files=self.reads_ignore_files)
 
     def warn(self, sentence: str) -> None:
         """Add a sentence to the `warnings`, once."""

@@ -374,7 +374,8 @@ def open_folder(
             status = os.fstat(descriptor)
             with os.scandir(descriptor) as found:
                 entries = {entry.name: entry for entry in found}
-            if (ignore := entries.get(IGNORE_FILE)) is not None and not ignore.is_dir(follow_symlinks=False):
+            ignore = entries.get(IGNORE_FILE) if rules.reads_ignore_files else None
+            if ignore is not None and not ignore.is_dir(follow_symlinks=False):
                 rules = _rules_within(rules, descriptor, path, within)
             yield entries, rules, status
         finally:

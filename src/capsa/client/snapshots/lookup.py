@@ -103,7 +103,11 @@ class StoredSnapshot(Struct, frozen=True):
 
     @property
     def displaces(self) -> bool:
-        return self.run is not None and not self.imported
+        return self.run is not None and not (self.imported or self.interim)
+
+    @property
+    def interim(self) -> bool:
+        return bool(self.run and self.run.interim)
 
     @property
     def imported(self) -> bool:

@@ -21,7 +21,7 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 BATCH_SIZE: Final = 8
-_ADDED_TO_RUNS: Final = 3
+_ADDED_TO_RUNS: Final = 4
 """The last fields of a `RunRecord`, which capsa 0.3.0 does not have."""
 SHARED: Final = "shared"
 """The name of a snapshot that is made to share a folder. The cap ends when its file is written anew."""

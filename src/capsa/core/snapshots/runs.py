@@ -55,6 +55,8 @@ class RunRecord(Struct, frozen=True, array_like=True):
     """Whether the folder is an older state, dated by the owner. Its files were never current, and `lamport` is 0."""
     filters: RunFilters | None = None
     """Set only if all exclusions had room. Such a run is not `whole`, since older releases do not know the filters."""
+    interim: bool = False
+    """Whether a watched folder got it between two regular snapshots. The next snapshot takes its place."""
 
     @property
     def knows_exclusions(self) -> bool:

@@ -164,6 +164,28 @@ def test_restore_and_the_mount_include_what_a_watched_folder_stored_since_its_sn
     assert read("then/docs") == {"a": "a", "sub/c": "c"}
 
 
+def test_a_file_that_goes_from_a_watched_folder_does_not_come_back_beside_newer_ones(ann, monkeypatch):
+    monkeypatch.setenv("HOME", str(ann.folder))
+    regular = ann.backup("--watch", "--keep-last", "3")["snapshot"]["id"]
+
+    async def store():
+        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
+            await keep_folder(connection, RunOrder("", read_settings(ann.home).keep[0], FolderHistory(kept=1.0), 0.0))
+
+    for step, gone in enumerate(["b", "", "journal 1", "journal 0"]):
+        write(ann.docs, {"a": f"step {step}", f"journal {step}": ""})
+        if gone:
+            (ann.docs / gone).unlink()
+        asyncio.run(store())
+        ann.restore("docs", "--into", step)
+        assert read(str(step)) == read(ann.docs)
+    first, interim = (one["id"] for one in ann.snapshots())
+    assert (first, len(ann("history", "docs/a").documents)) == (regular, 5)
+    assert night(ann).snapshot
+    assert interim not in (ids := [one["id"] for one in ann.snapshots()]) and regular in ids
+    assert any("docs/journal 0" in ann.keys("--at", one) for one in ids)
+
+
 def test_a_backup_leaves_access_times_alone_and_reads_no_holes(ann, monkeypatch):
     with (image := ann.docs / "image").open("wb") as file:
         os.pwrite(file.fileno(), os.urandom(2**20), 0)

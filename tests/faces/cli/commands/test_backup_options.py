@@ -109,6 +109,7 @@ def test_the_output_of_a_command_has_snapshots_and_keep_rules_unless_it_fails(an
     before = ann.snapshots()
     for command in ("echo half; exit 1", "false | gzip", "true", "no-such-program"):
         assert "--stdin-from" in ann(*dump, "--stdin-from", command, code=1).stderr
+    ann(*dump, "--stdin-from", "sh", "-c", "false | gzip", code=1)
     assert (ann.snapshots(), len(before)) == (before, 2)
     assert ann("backup").last["snapshot"]["bytes"] == len("Tuesday")
     ann.restore("dumps/shop.sql", "-o", "out")
@@ -118,7 +119,8 @@ def test_the_output_of_a_command_has_snapshots_and_keep_rules_unless_it_fails(an
 
 def test_an_import_changes_no_current_file_forgets_nothing_and_comes_first(ann, monkeypatch):
     real = ann.backup("--daily", "03:00", "--keep-last", "1")["snapshot"]
-    write(Path("old"), {"a/was a folder": "old", "gone": "gone"})
+    write(Path("old"), {"a/was a folder": "old", "gone": "gone", ".capsaignore": "gone"})
+    write(Path("old"), {"a/CACHEDIR.TAG": "Signature: 8a477f597d28d172789f06886806bc55"})
     for time in ("2021-03-04T05:06:07.123456789+01:00", real["time"], "2020-01-01 00:00Z"):
         ann("backup", "old", "--as", "docs", "--time", time)
     listed = ann.snapshots()

@@ -10,12 +10,13 @@ import subprocess
 import sys
 import tarfile
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 import capsa
 from capsa.client.gets import target_file
-from tests.faces.cli.commands.backing import ann, read, write
+from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
 from tests.faces.cli.commands.test_backup_changes import reasons
 from tests.restores.oracle import describe
@@ -60,6 +61,58 @@ def test_a_dismissed_restore_protects_nothing(ann, interrupted):
     ann("restore", "docs", "--dismiss")
     ann("restore", "docs", "--dismiss", code=3)
     assert (ann.backup()["gone"], len(ann.snapshots()), "The restore" in reasons(ann)) == (1, 1, False)
+
+
+def test_the_restore_of_one_file_does_not_hide_a_disk_that_is_not_mounted(ann, monkeypatch):
+    ann.backup()
+    (ann.docs / "a").unlink()
+    monkeypatch.setattr(target_file, "write_at", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    ann("restore", "docs/a", "--in-place", code=8)
+    ann.docs.rename("away")
+    ann.docs.mkdir()
+    ann("backup", "docs", code=7)
+
+
+def test_another_type_in_the_way_leaves_no_unfinished_restore_and_goes_with_delete(ann):
+    ann.backup()
+    for old, new in (("a", "spare"), ("sub", "a"), ("spare", "sub")):
+        (ann.docs / old).rename(ann.docs / new)
+    ann("restore", "docs", "--in-place", "--overwrite", "--yes", code=1)
+    assert "The restore" not in reasons(ann)
+    for key in ("docs/a", "docs/sub"):
+        ann.restore(key, "--in-place", "--delete", "--yes")
+    assert read(ann.docs) == AS_IT_WAS
+    shutil.rmtree(ann.docs)
+    ann.docs.write_text("a file now")
+    assert ann.backup()["snapshot"]["files"] == 1
+
+
+def test_a_path_in_two_backups_comes_from_the_newer_and_an_older_file_is_named(ann):
+    single = ann("backup", "docs/a").last["snapshot"]["id"]
+    write(ann.docs, {"a": "later"})
+    ann.backup()
+    assert ann.restore("./docs/a", "--in-place")["key"] == "docs/a"
+    assert ann.restore("./docs/a", "-o", "out", "--at", single)["key"] == "a"
+    ann.backup("--exclude", "b")
+    assert "earlier backup" in ann("restore", "docs/b", "--in-place", "--quiet").stderr
+
+
+def test_delete_knows_skipped_folders_by_their_stored_tags_and_stored_caches_by_their_files(ann):
+    folders = [f"{number:0250}" for number in range(60)]  # more than a record can name
+    write(ann.docs, {f"{folder}/{name}": "" for folder in folders for name in (".no", "never stored")})
+    write(ann.docs, {"sub/CACHEDIR.TAG": "Signature: 8a477f597d28d172789f06886806bc55"})
+    ann.backup("--exclude-if-present", ".no", "--caches")
+    (ann.docs / folders[-1] / ".no").rename(ann.docs / "sub" / "extra")
+    assert ann.restore("docs", "--in-place")["extra"] == [str(ann.docs / "sub" / "extra")]
+
+
+def test_an_unread_folder_counts_only_if_an_included_file_may_be_in_it(ann, monkeypatch):
+    with monkeypatch.context() as patch:
+        on_opening(patch, "sub", deny)
+        ann.backup(code=1)
+    ann.restore("docs", "-o", "out", "--include", "/a")
+    ann.restore("docs", "-o", "out", "--exclude", "sub")
+    assert ann.restore("docs", "-o", "out", "--include", "a", code=1)["unread"] == ["docs/sub"]
 
 
 def test_a_path_means_that_path_and_a_name_that_could_be_either_is_refused(ann, monkeypatch):

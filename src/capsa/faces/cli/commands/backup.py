@@ -158,7 +158,8 @@ def _arguments(options: Namespace) -> BackupArguments:
     if words := options.stdin_from:
         if options.key is None:
             raise UsageError("The output of a command needs a name.", "Give it with --as, before --stdin-from.")
-        how["stdin_from"] = words[0] if len(words) == 1 else shlex.join(words)
+        is_pipeline = words[:-1] in (["sh", "-c"], ["bash", "-c"]) and "|" in words[-1].replace("||", "")
+        how["stdin_from"] = words[-1] if len(words) == 1 or is_pipeline else shlex.join(words)
         options.paths = [f"./{last_part(options.key.rstrip('/'))}"]
     if (options.list or options.stop or options.resume) and (how or options.key or options.list == bool(options.paths)):
         raise UsageError("--stop and --resume take folders, --list takes none, and neither takes other options.")
@@ -210,7 +211,7 @@ async def _back_up(
         screen.result(safe_line(f"{name}: {what}"))
     for name in done.changing:
         screen.warn(f"{name} changed while it was read. It is stored as it was read, which may be inconsistent.")
-    for warning in done.warnings:
+    for warning in (*done.warnings, *(node_notes(connection) if done.schedule else ())):
         screen.warn(warning)
     for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
@@ -279,7 +280,7 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired
     notes += [done.left_undone] if done.left_undone and done.left_undone not in done.warnings else []
-    return notes + (node_notes(connection) if done.schedule else [])
+    return notes
 
 
 async def _list(connection: HomeConnection, screen: Screen) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import Final
@@ -235,19 +235,18 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         if options.at
         else "what is stored now"
     )
-    notes = [f"{plan.key}: {count_of(plan.files, 'file')}, {show_size(plan.size)}, as of {source}."]
+    screen.note(safe_line(f"{plan.key}: {count_of(plan.files, 'file')}, {show_size(plan.size)}, as of {source}."))
+    notes = []
     if plan.newer and plan.continued:
-        notes.append(
+        screen.warn(
             "This continues an unfinished restore, and passes over the backups that were made since. "
             f"To restore the snapshot{name_snapshot(plan.newer)} instead, add --at {plan.newer.id[:ID_SHOWN]}"
         )
     elif plan.newer:
         why = "cannot be read" if plan.newer.unreadable else "does not have it"
-        notes.append(f"The newer snapshot{name_snapshot(plan.newer)} {why}.")
+        screen.warn(f"{plan.key} is of an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
     if plan.later:
-        notes.append(
-            f"This includes {count_of(plan.later, 'file')} stored since. Files that were deleted since come back."
-        )
+        notes.append(f"This includes {count_of(plan.later, 'file')} that the watched folder stored since.")
     if plan.unasked:
         notes.append(describe_unasked(plan.unasked))
     for one in plan.pinned[-_NAMED_MAX:]:
@@ -262,8 +261,14 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         screen.warn(f"The pattern {pattern!r} matches nothing in this backup: check how it is written.")
     most = None if options.dry_run else _NAMED_MAX
     if options.overwrite or options.dry_run:  # else each is reported when it fails
-        _name(plan.different, "to overwrite" if options.overwrite else "different (--overwrite replaces)", most, screen)
-    _name([*map(path_as_text, plan.extra)], "to delete" if options.delete else "extra (--delete removes)", most, screen)
+        _name(
+            plan.different,
+            "to overwrite" if options.overwrite else "different (--overwrite replaces)",
+            most,
+            screen.note,
+        )
+    what, say = ("to delete", screen.note) if options.delete else ("extra (--delete removes)", screen.warn)
+    _name([*map(path_as_text, plan.extra)], what, most, say)
     if options.dry_run:
         restored = plan.files - plan.unchanged - (0 if options.overwrite else len(plan.different))
         counts = f"{restored:,} would be restored, {plan.unchanged:,} unchanged"
@@ -271,11 +276,11 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         screen.say(safe_line(f"{path_as_text(plan.path)}: {counts}{deleted}"))
 
 
-def _name(names: Sequence[str], what: str, most: int | None, screen: Screen) -> None:
+def _name(names: Sequence[str], what: str, most: int | None, say: Callable[[str], None]) -> None:
     if names:
-        screen.note(f"{count_of(len(names), 'file')} {what}:")
+        say(f"{count_of(len(names), 'file')} {what}:")
         for place, name in enumerate(named := names[:most], start=1):
-            screen.note(f"  {safe_line(name)}{and_more(len(names) - place) if place == len(named) else ''}")
+            say(f"  {safe_line(name)}{and_more(len(names) - place) if place == len(named) else ''}")
 
 
 async def _ask(connection: HomeConnection, plan: RestoreSummary, options: Namespace) -> None:

@@ -208,6 +208,11 @@ class Backups:
         """Whether a computer backs up its folder by itself."""
         return bool(read_settings(self._cast.folder_of(home).root).keep)
 
+    def has_inherited(self, home: str) -> bool:
+        """Whether a computer replaces one that had a folder under the same key."""
+        cast, key = self._cast, self.folder(home).key
+        return any(one.key == key and cast.node(name) in cast.predecessors(home) for name, one in self._folders.items())
+
     def kept_back(self, home: str) -> str:
         """Return why a computer's last backup could not finish its mirror; empty if it did."""
         return "".join(one.kept_back for one in read_records(self._cast.folder_of(home).root).folders.values())

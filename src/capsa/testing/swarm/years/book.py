@@ -228,7 +228,7 @@ class Book:
         for key, put, copies, dropped in map(astuple, () if self.forks else self.complete):
             self._excuse_superseded(look, key)
             lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cast.revoked
-            if dropped:
+            if dropped and copies > 1:  # the only copy must never be dropped
                 lost.add(put.device)
             if put.status is PutStatus.STORED and put.content not in found[key] and len(lost) < copies:
                 violated(Invariant.READS_BACK, f"{key} had {copies} copies, and is gone with {', '.join(sorted(lost))}")

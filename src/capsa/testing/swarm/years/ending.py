@@ -149,7 +149,8 @@ class Ending:
         """Back up a computer's folder as it is, and restore that: a file that is still in the folder is not lost."""
         await self._backups.by_hand(Command(home), self._chance, change=False)
         done = self._backups.results.get(home)
-        if isinstance(done, CapsaError) and "capsa resume" in done.hint:  # the owner follows that advice
+        may_be_paused = self._backups.has_inherited(home)
+        if may_be_paused and isinstance(done, CapsaError) and "capsa resume" in done.hint:  # the owner does that
             await self._backups.settle(home, self._chance)
             await self._backups.by_hand(Command(home), self._chance, change=False)
             done = self._backups.results.get(home)
