@@ -20,6 +20,8 @@ def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores
     (docs / "sub").mkdir(parents=True)
     for name in ("one", "sub/two"):
         make_file(docs / name, 1, 100_000)
+    (docs / (deep := "/".join(["e\u0301" * 80] * 8))).mkdir(parents=True)
+    (docs / deep / "deep").write_text("deep")
     os.link(docs / "one", docs / "twin")
     os.setxattr(docs / "one", "user.tags", b"tax" * 1000)
     (docs / "sub").chmod(0o3775)
@@ -31,7 +33,8 @@ def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores
         network.ask("laptop", *recover, "laptop")
         network.up("laptop")
         network.meet()
-        network.ask("laptop", "backup", docs)
+        network.ask("laptop", "backup", docs, "--time", "2001-01-01")
+        network.ask("laptop", "backup", docs, "--exclude-if-present", ".nobackup")
         until(partial(network.has, "ann", "docs/twin"), "the laptop's backup")
         network.ask("ann", "get", "-r", "docs", "-o", tmp_path / "old")
         assert (tmp_path / "old" / "docs" / "twin").read_bytes() == (docs / "one").read_bytes()
@@ -49,6 +52,8 @@ def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores
         back = tmp_path / "back" / "docs"
         assert (os.getxattr(back / "twin", "user.tags"), (back / "one").stat().st_nlink) == (b"tax" * 1000, 2)
         assert stat.S_IMODE((back / "sub").stat().st_mode) == 0o3775
+        network.ask("new", "restore", "docs", "--at", "2002-01-01", "--into", tmp_path / "imported")
+        assert [(top / deep / "deep").read_text() for top in (back, tmp_path / "imported")] == ["deep"] * 2
         (back / "sub" / "two").unlink()
         summary = TODAY.run(tmp_path / "new", "backup", back).documents[-2]["backup"]
         assert (summary["new"], summary["changed"], summary["gone"], summary["failed"]) == (

@@ -277,7 +277,9 @@ def test_a_waiting_restore_takes_the_newest_snapshot_although_it_lacks_copies(am
         record = (await net.at("new", find_snapshots))[-1].entry.root
         await net.at("new", lambda home: home.link.fetch(record, keep=True))
         await net.visit("ben")
-        assert (await net.restore("new", dry_run=True)).newer
+        with pytest.raises(UnreachableError) as waiting:
+            await net.restore("new")
+        assert f"--at {(await net.at('new', find_snapshots))[0].id[:8]}" in waiting.value.hint
         restoring = asyncio.create_task(net.restore("new", wait=True))
         await asyncio.sleep(60)
         await net.visit("cat")

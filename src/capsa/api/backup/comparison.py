@@ -122,7 +122,7 @@ class DiskComparison:
             async for some in abatched(files, _TOGETHER):
                 for version, found in zip(some, await workers.run(Lane.SEAL, self._look_all, some), strict=True):
                     await self._note(version, found)
-        done.different = (*self.different, *self._hidden)
+        done.different, done.unmatched = (*self.different, *self._hidden), self._plan.filter.unmatched
         done.extra = tuple(job.path for job in self.extra if not job.folder_metadata)
 
     def _note_wanted(self, version: VersionEntry) -> None:

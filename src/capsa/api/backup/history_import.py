@@ -13,20 +13,25 @@ from msgspec.structs import replace
 
 from capsa.api.backup.run import BackupOrder, BackupSummary, name_holders
 from capsa.api.backup.sources import sources_of
-from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import portable
 from capsa.api.results import Copies, FailedFile, SkippedFile
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.listing import Snapshot, check_snapshot
+from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
+from capsa.client.catalog.contents import Contents
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.walk import Skipped
-from capsa.client.snapshots.lookup import open_entries
+from capsa.client.snapshots.listings import current_of
+from capsa.client.snapshots.lookup import StoredSnapshot, open_entries, open_snapshot
+from capsa.client.snapshots.series import count_changes
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.runs import RunRecord, Tally
 from capsa.errors import CapsaError
 
 _SEQUENCE_MIN: Final = 2**62
@@ -38,7 +43,6 @@ async def import_folder(connection: HomeConnection, order: BackupOrder, time: in
     rule, files = replace(order.rule, caches=True), connection.files()
     sources, done = sources_of(connection.home.root, rule), BackupSummary(rule.key, rule.folder)
     sources.exclusions.reads_ignore_files = False  # the other program has chosen the files already
-    run = await RunSnapshot.open(connection, sources, rule.folder)
 
     def fail(key: str, error: CapsaError | None) -> None:
         assert error is not None
@@ -46,10 +50,8 @@ async def import_folder(connection: HomeConnection, order: BackupOrder, time: in
         order.report(FailedFile(key, error))
 
     def jobs() -> Iterator[Job]:
-        assert sources.findings is not None
         for found in sources.find():
             if isinstance(found, Skipped):
-                sources.findings.skipped[found.key] = found.what
                 order.report(SkippedFile(found.key, found.what))
             elif isinstance(found, Stored):
                 fail(found.key, found.error)
@@ -68,15 +70,35 @@ async def import_folder(connection: HomeConnection, order: BackupOrder, time: in
     if done.failed:
         await files.recorder.signer.give_up([entry.claim for entry in entries])
         raise CapsaError(f"{rule.key} was not imported: not everything could be read.", "Fix that, or exclude it.")
-    record, past = replace(run.record(owns=False), imported=True), (open_entries(connection.link, entries), time)
+    contents = open_entries(connection.link, entries)
     async with snapshot_service(connection) as service:
-        made = await service.make(rule.key, run=record, past=past)
+        before, tally = await _compare(connection, rule.key, contents, time, verbose=order.verbose)
+        if before and before.created == time and not (tally.new or tally.changed or tally.gone):
+            made = before  # an import of many snapshots is repeated after an interruption
+        else:
+            run = RunRecord(
+                portable(rule.folder), whole=False, imported=True
+            )  # what the other program excluded is unknown
+            made = await service.make(rule.key, run=run, past=(contents, time))
         gate = ReleaseGate(await NeededData.open(connection.link, await connection.contents()))
         for some in batched(entries, LIST_MAX):  # the snapshot has claims of its own
             await files.recorder.release(sorted((await gate.check(some)).free))
     done.snapshot = await check_snapshot(connection, Snapshot.of(made))
-    done.files = done.new = done.snapshot.files
+    done.files, done.new, done.changed, done.gone = done.snapshot.files, tally.new, tally.changed, tally.gone
+    done.changes = tally.changes or {}
     done.failed = int(done.snapshot.damaged)
     done.unmatched, done.warnings = tuple(sources.exclusions.idle), tuple(sources.exclusions.warnings)
     await name_holders(connection, done)
     return done
+
+
+async def _compare(
+    connection: HomeConnection, key: str, contents: Contents, time: int, *, verbose: bool
+) -> tuple[StoredSnapshot | None, Tally]:
+    """Return the last imported snapshot up to a time, if it can be read, and how the contents differ from it."""
+    earlier = [one for one in await find_snapshots(connection) if one.imported and one.prefix == key]
+    for before in [one for one in earlier if one.created <= time][-1:]:
+        with unless_unreadable():
+            shown = open_snapshot(connection.link, before)
+            return before, await count_changes(shown, contents, key, current_of, verbose=verbose)
+    return None, await count_changes(Contents(connection.link, {}), contents, key, current_of, verbose=verbose)

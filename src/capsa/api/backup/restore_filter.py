@@ -24,7 +24,7 @@ class RestoreFilter:
     """Call `locate` and `survey` first. A pattern that matches a folder matches all that is in it."""
 
     def __init__(self, key: str, options: Mapping[str, Any]) -> None:
-        self._key = key
+        self._key = self._origin = key
         self._include, self._exclude = (
             [value] if isinstance(value := options.get(name) or (), str) else [*value]
             for name in ("include", "exclude")
@@ -39,9 +39,9 @@ class RestoreFilter:
         self._patterns: list[Exclusions] = []
         self._including = self._excluding = NO_RULES
 
-    def locate(self, path: Path) -> None:
-        """Parse the patterns for a restore to this path, into which they may lead; `UsageError` if one is invalid."""
-        folder = str(path.absolute())
+    def locate(self, path: Path, origin: str) -> None:
+        """Parse the patterns, which may begin with the `path` or with the backup's `origin`; raises `UsageError`."""
+        folder, self._origin = str(path.absolute()), origin
         self._patterns = [Exclusions([*self._readings(some)], [folder]) for some in (self._include, self._exclude)]
         self._including, self._excluding = (one.of(folder) for one in self._patterns)
         self._starts = [*map(_fixed_start, self._patterns[0].patterns_of(folder))]
@@ -90,11 +90,12 @@ class RestoreFilter:
         return rules.exclude(path, is_folder=is_folder) or any(found)
 
     def _readings(self, patterns: Sequence[str]) -> Iterator[str]:
-        """Yield each pattern, and what it means if it begins with the restored key, as `capsa ls` prints names."""
+        """Yield each pattern, and what it means if it begins with the restored key or the original path."""
         for pattern in patterns:
             yield pattern
-            if pattern.startswith(self._key + SEPARATOR) and (rest := pattern[len(self._key) :]).strip(SEPARATOR):
-                yield rest
+            for top in dict.fromkeys((self._key, self._origin)):
+                if lies_in(pattern, top) and (rest := pattern[len(top) :]).strip(SEPARATOR):
+                    yield rest
 
 
 def _fixed_start(pattern: str) -> str:

@@ -61,7 +61,7 @@ def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> li
     paths = (path, without_links(path.parent) / path.name)
     around = [(there, folder) for there in paths for folder in (there, *there.parents)]
     folders = dict(filter(None, (find_place(root, folder) for _, folder in around)))
-    folders = folders or {folder: one.prefix for one in snapshots if (folder := _folder_of(one))}
+    folders = folders or {folder: one.prefix for one in snapshots if (folder := folder_of(one))}
     names = (SEPARATOR.join((folders[top], *there.relative_to(top).parts)) for there, top in around if top in folders)
     return [*dict.fromkeys(names)]
 
@@ -85,7 +85,7 @@ async def _spelled(contents: Contents, name: str) -> str:
     return key if len(key.encode()) > KEY_SIZE_MAX else await contents.spelling(Selection.spellings(name))
 
 
-def _folder_of(snapshot: StoredSnapshot | None) -> Path | None:
+def folder_of(snapshot: StoredSnapshot | None) -> Path | None:
     """Return the path that a backup was made of; that of an import was only a temporary one."""
     run = snapshot.run if snapshot else None
     return local(run.folder) if run and run.folder and not run.imported else None
@@ -93,15 +93,15 @@ def _folder_of(snapshot: StoredSnapshot | None) -> Path | None:
 
 def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence[StoredSnapshot]:
     """Return the snapshots without those of other folders that had the same key, if any is of the `typed` path."""
-    folders = {folder for folder in map(_folder_of, showing) if folder}
+    folders = {folder for folder in map(folder_of, showing) if folder}
     real = without_links(typed.parent) / typed.name if typed else None
     meant = {
         one
         for one in folders
         if typed and real and (typed.is_relative_to(one) or real.is_relative_to(without_links(one)))
     }
-    last = _folder_of(last_backup(showing))
-    return [one for one in showing if _folder_of(one) in meant] if meant and last not in meant else showing
+    last = folder_of(last_backup(showing))
+    return [one for one in showing if folder_of(one) in meant] if meant and last not in meant else showing
 
 
 async def names_on_disk(contents: Contents, key: str) -> list[str]:
@@ -128,13 +128,13 @@ def find_origin(
 
     A snapshot alone chooses no delicate place: a thief may have made it.
     """
-    source = snapshot if _folder_of(snapshot) else last_backup(showing)
+    source = snapshot if folder_of(snapshot) else last_backup(showing)
     if typed is not None:
         noted = find_place(root, typed)
         inner = names[(source.prefix if source else noted[1] if noted else key).count(SEPARATOR) + 1 :]
         top = (typed, *typed.parents)[min(len(inner), len(typed.parents))]
         inner = typed.relative_to(top).parts if os.path.lexists(typed) else inner
-    elif source and (folder := _folder_of(source)):
+    elif source and (folder := folder_of(source)):
         top, inner, noted = folder, names[source.prefix.count(SEPARATOR) + 1 :], find_place(root, folder)
         doubt = f"{top} is backed up as {noted[1]} here" if noted and noted[0] == top else doubt_about(top, root)
         if noted != (top, source.prefix) and doubt:

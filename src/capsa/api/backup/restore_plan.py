@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.api.backup.choice import ChosenBackup, add_later_files, choose_backup, find_unasked
 from capsa.api.backup.restore_filter import RestoreFilter
-from capsa.api.backup.restore_places import find_key, find_origin, made_from, names_on_disk
+from capsa.api.backup.restore_places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
@@ -22,6 +22,7 @@ from capsa.client.gets.restore import Order, selected
 from capsa.client.snapshots.lookup import StoredSnapshot, open_remains, open_snapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_key
+from capsa.core.files.filenames import plain
 from capsa.core.files.names import lies_in, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
@@ -104,7 +105,7 @@ class RestoreSummary(Struct):
     readable: Snapshot | None = None
     """The newest backup that can be read in full, if this one cannot."""
     unmatched: tuple[str, ...] = ()
-    """The patterns that match nothing in the backup."""
+    """The patterns that match nothing in the backup, and no extra file."""
 
     @property
     def complete(self) -> bool:
@@ -163,7 +164,9 @@ async def plan_restore(
     elif backup is None:
         backup = await choose_backup(connection, key, made_from(typed, showing), wait=options.get("wait", False))
     path, snapshot = await path_for(backup), backup.snapshot
-    chosen.locate(path)
+    chosen.locate(
+        path, f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
+    )
     await _survey(connection, backup, chosen)
     if not chosen.files and means_snapshot(what, snapshots):
         raise NotFoundError(
@@ -176,7 +179,7 @@ async def plan_restore(
     ):
         raise RefusedError(
             f"It is not known what was left out when {key} was stored, so nothing is deleted.",
-            "Leave out --delete, or choose a snapshot that 'capsa backup' made with --at.",
+            "Leave out --delete, or choose with --at a snapshot that 'capsa backup' made without --time.",
         )
     done.path, done.unmatched = str(path.absolute()), chosen.unmatched
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)

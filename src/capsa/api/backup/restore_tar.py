@@ -14,7 +14,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
 from capsa.client.gets.reader import Writable
 from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.errors import CapsaError, UnreachableError
+from capsa.errors import CapsaError, UnreachableError, UsageError
 
 
 async def restore_as_tar(
@@ -31,6 +31,8 @@ async def restore_as_tar(
     from capsa.client.gets.tar_stream import TarStream  # here, since every client loads this module
 
     check_keywords(options, ArchiveArguments.__annotations__)
+    if not hasattr(out, "write"):
+        raise UsageError(f"A tar stream cannot be written to a {type(out).__name__}.", "Pass a file opened with 'wb'.")
     plan = await plan_restore(connection, what, Path("-"), cast(RestoreArguments, options))
     order, done = plan.order, plan.summary
     members = [(str(order.place(one)).split("/"), one) async for one in order.versions(plan.backup.contents)]

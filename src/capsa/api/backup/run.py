@@ -31,10 +31,11 @@ from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.places import note_place
+from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile
-from capsa.api.snapshots.changing_files import note_changing
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.flawed_files import note_flawed
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
@@ -188,7 +189,9 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
     if sources.unfinished:
         done.warnings += (f"A restore of {rule.key} is not finished, so its missing files stay in the backup.",)
     if not order.dry_run:
-        note_changing(connection.home.root, rule.key, done.changing)
+        root, findings = connection.home.root, sources.findings
+        has_history = any(one.key == rule.key for one in settings_or_defaults(root).scheduled)  # which has its failures
+        note_flawed(root, rule.key, done.changing, findings.failed if findings and not has_history else ())
     return done
 
 

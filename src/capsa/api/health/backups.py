@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.folder import Home
+from capsa.api.home.places import local
 from capsa.api.results import KeysState
 from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
 from capsa.api.web.endpoint import saved_address
+from capsa.client.files.disk_paths import status_of
 from capsa.core.backups import describe_lapse
 from capsa.core.catalog.heads import Head
 from capsa.core.health.backups import check_backup
@@ -50,7 +52,7 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
         )
     for rule, history in known:
         # The command of `before` may mount the folder.
-        unreadable = "" if rule.before or rule.stdin_from else _look_at(rule.folder, history.files)
+        unreadable = "" if rule.before or rule.stdin_from else _look_at(rule.folder, history.files, rule.exclude_file)
         findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))
     for one in watched_folders(home.root):
         if one.problem:
@@ -86,7 +88,7 @@ def _check_settings(home: Home) -> list[Finding]:
     return []
 
 
-def _look_at(folder: str, files: int) -> str:
+def _look_at(folder: str, files: int, exclude_files: Iterable[str] = ()) -> str:
     """Return why a run could not read a folder; nothing if it could, or if its disk does not answer in time.
 
     A disk that hangs keeps one thread, which nothing waits for. The next run reports it.
@@ -98,6 +100,7 @@ def _look_at(folder: str, files: int) -> str:
     def look() -> None:
         try:
             check_folder(folder, files)
+            reasons.extend(f"Its exclude file {one} is missing." for one in exclude_files if not status_of(local(one)))
         except CapsaError as error:
             reasons.append(error.message)
 

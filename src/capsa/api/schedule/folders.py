@@ -252,7 +252,7 @@ def _revised(
     for name, values in _exclusions(path, options).items():
         given[name] = (*(one for one in getattr(rule, name) if not is_scheduled and one not in values), *values)
     if "exclude_larger_than" in options:
-        given["exclude_larger_than"] = parse_size(str(options["exclude_larger_than"]))
+        given["exclude_larger_than"] = parse_size(size) if (size := str(options["exclude_larger_than"])) else None
     rule = replace(rule, folder=str(path), forget=options.get("keep") or rule.forget, **given)
     make_put_options(now, {"retain": rule.retain or None, "copies": rule.copies or 0})
     if rule.local_copy not in LOCAL_COPY:
@@ -276,7 +276,7 @@ def _revised(
 def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return the given exclusions so that they mean the same to the node, which runs in another folder."""
     found = {
-        name: [*map(os.fsdecode, [value] if isinstance(value, str | os.PathLike) else value)]
+        name: [os.fsdecode(one) for one in ([value] if isinstance(value, str | os.PathLike) else value) if one]
         for name, value in options.items()
         if name in _EXCLUSIONS
     }
@@ -292,9 +292,9 @@ def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
 
 def _check_exclude_files(rule: FolderRule) -> None:
     paths = [local(one) for one in rule.exclude_file]
-    for path in filterfalse(Path.is_file, paths):
+    for path in (one for one in paths if one.exists() and not one.is_file()):
         raise UsageError(f"The exclude file {path} is not a regular file.", "A schedule reads it again for each run.")
-    read_exclude_files([*map(str, paths)], rule.folder, lambda warning: None)
+    read_exclude_files([*map(str, paths)], rule.folder, lambda warning: None, for_node=True)
 
 
 async def save_schedule(connection: HomeConnection, rule: FolderRule, *, is_new: bool) -> None:

@@ -54,7 +54,9 @@ from capsa.api.snapshots.restores import (
 )
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
+from capsa.client.files.disk_paths import status_of
 from capsa.client.gets.restore import Order, selected
+from capsa.client.puts.exclude_files import MISSING_HINT
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
@@ -190,6 +192,11 @@ async def resume_backup(
     notes = await _drop_lost(connection, later)
     notes += [
         f"The exclude file {one} is not used: give it to 'capsa backup' with the schedule again." for one in dropped
+    ]
+    notes += [
+        f"The exclude file {local(one)} is missing, so backups fail. {MISSING_HINT}"
+        for one in files
+        if not status_of(local(one))
     ]
     if later.readable and (snapshot or anyway):
         await make_snapshot(connection, key, INTERRUPTED)

@@ -52,7 +52,7 @@ def keep_changing(patch, path, *, grows=False):
 
 
 def reasons(ann):
-    return " ".join(run(ann.home, "status").last["reasons"])
+    return " ".join(run(ann.home, "status", environment={"HOME": str(ann.folder)}).last["reasons"])
 
 
 @pytest.mark.parametrize(("size", "grows"), [(5, False), (5, True), (1_500_000, False), (1_500_000, True)])
@@ -106,6 +106,7 @@ def test_keep_rules_go_on_while_a_file_stays_unreadable(ann, monkeypatch):
     on_opening(monkeypatch, "a", deny)
     partial = [ann.backup("--keep-last", "2", code=1)["snapshot"]["id"] for _ in range(3)]
     assert [one["id"] for one in ann.snapshots()] == [complete[-1], *partial[-2:]]
+    assert "docs/a could not be stored" in reasons(ann)
 
 
 def test_a_scheduled_run_waits_a_bounded_time_and_then_reads_all_as_it_is(ann, monkeypatch):

@@ -15,6 +15,7 @@ import capsa
 from capsa.client.puts.sources import Fingerprint
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
+from tests.faces.cli.commands.test_backup_changes import reasons
 from tests.restores.oracle import describe
 
 __all__ = ["ann"]
@@ -33,9 +34,11 @@ def test_restics_exclusions_hold_in_a_schedule_and_delete_spares_what_they_left_
     write(ann.docs, {"new.iso": "", "new": ""})
     assert night(ann).snapshot and ann.keys("docs/new") == {"docs/new"}
     Path("list").unlink()
-    assert "exclude file" in night(ann).problem
+    assert "exclude file" in night(ann).problem and "exclude file" in reasons(ann)
     write(ann.docs, {"extra": "", "later/.nobackup": "", "later/x": "", "larger": "x" * 200})
     assert ann.restore("docs", "--in-place", "--delete", "--yes")["extra"] == [str(ann.docs / "extra")]
+    ann.backup("--daily", "03:00", "--exclude-file", "", "--exclude-larger-than", "")
+    assert {"docs/new.iso", "docs/large"} < ann.keys() and "docs/later/x" not in ann.keys()
 
 
 @pytest.mark.parametrize(
@@ -45,6 +48,7 @@ def test_restics_exclusions_hold_in_a_schedule_and_delete_spares_what_they_left_
         ("~/docs/a", "Write $HOME", 0),
         ("*.log  # logs", "comment", 0),
         ("$*/", "excludes all", 2),
+        ("$PATH", "may not know", 2),
         ("ann", "excludes all", 2),
         ("a[", "not a valid pattern", 2),
     ],
@@ -110,6 +114,7 @@ def test_the_output_of_a_command_has_snapshots_and_keep_rules_unless_it_fails(an
     for command in ("echo half; exit 1", "false | gzip", "true", "no-such-program"):
         assert "--stdin-from" in ann(*dump, "--stdin-from", command, code=1).stderr
     ann(*dump, "--stdin-from", "sh", "-c", "false | gzip", code=1)
+    ann(*dump, "--stdin-from", "echo", "late", "--daily", "04:00", code=2)
     assert (ann.snapshots(), len(before)) == (before, 2)
     assert ann("backup").last["snapshot"]["bytes"] == len("Tuesday")
     ann.restore("dumps/shop.sql", "-o", "out")
@@ -128,7 +133,10 @@ def test_an_import_changes_no_current_file_forgets_nothing_and_comes_first(ann, 
     assert [one["imported"] for one in listed] == [True, True, True, False]
     assert ann.keys() == ann.keys("--at", "latest") == ALL
     assert ann.restore("docs", "-o", "out")["snapshot"] == real
-    ann.restore("docs", "--in-place", "--at", "2021-12-31", "--delete", "--yes")
+    assert ann("backup", "old", "--as", "docs", "--time", "2020-01-01 00:00Z").last["snapshot"] == listed[0]
+    ann("restore", "docs", "--in-place", "--at", "2021-12-31", "--delete", "--yes", code=7)
+    shutil.rmtree(ann.docs)
+    ann.restore("docs", "--in-place", "--at", "2021-12-31")
     assert describe(b"docs") == describe(b"old")
     for refused in (("2999-01-01",), ("soon",), ("2020-01-01", "--keep-last", "1")):
         ann("backup", "old", "--as", "docs", "--time", *refused, code=2)

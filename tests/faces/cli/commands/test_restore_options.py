@@ -166,7 +166,9 @@ def test_into_is_exactly_that_folder_and_gets_only_the_folders_of_included_files
     write(ann.docs, {"other/d": "d"})
     (ann.docs / "sub").chmod(0o750)
     ann.backup()
-    assert ann.restore("docs", "--into", "x/y", "--include", "c", "--include", "typo")["unmatched"] == ["typo"]
+    assert ann.restore("docs", "--into", "x/y", "--include", ann.docs / "sub/c", "--include", "typo")["unmatched"] == [
+        "typo"
+    ]
     assert describe(b"x/y") == {path: describe(b"docs")[path] for path in (b"", b"/sub", b"/sub/c")}
     ann.restore("docs/a", "--into", "x/y", "--delete")
     assert read("x") == {"y/a": "a", "y/sub/c": "c"}

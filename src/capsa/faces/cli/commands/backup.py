@@ -156,10 +156,9 @@ def _arguments(options: Namespace) -> BackupArguments:
     if keep := rules_of(options):
         how["keep"] = keep
     if words := options.stdin_from:
+        how["stdin_from"] = _command_of(words)
         if options.key is None:
             raise UsageError("The output of a command needs a name.", "Give it with --as, before --stdin-from.")
-        is_pipeline = words[:-1] in (["sh", "-c"], ["bash", "-c"]) and "|" in words[-1].replace("||", "")
-        how["stdin_from"] = words[-1] if len(words) == 1 or is_pipeline else shlex.join(words)
         options.paths = [f"./{last_part(options.key.rstrip('/'))}"]
     if (options.list or options.stop or options.resume) and (how or options.key or options.list == bool(options.paths)):
         raise UsageError("--stop and --resume take folders, --list takes none, and neither takes other options.")
@@ -168,6 +167,16 @@ def _arguments(options: Namespace) -> BackupArguments:
     if not options.paths and how.keys() - {"dry_run", "reread", "verbose"}:
         raise UsageError("These options need a folder.", "Name one, or leave them out to back up all as scheduled.")
     return cast(BackupArguments, how)
+
+
+def _command_of(words: list[str]) -> str:
+    """Return the shell command that the words behind `--stdin-from` stand for."""
+    for word in words[1:]:
+        if word.partition("=")[0] in ("--as", "--daily", "--every", "--dry-run") or word.startswith("--keep-"):
+            hint = "Write --stdin-from last. If the option is the command's own, quote the whole command as one word."
+            raise UsageError(f"{word} would be passed to the command of --stdin-from.", hint)
+    is_pipeline = words[:-1] in (["sh", "-c"], ["bash", "-c"]) and "|" in words[-1].replace("||", "")
+    return words[-1] if len(words) == 1 or is_pipeline else shlex.join(words)  # that shell would hide a failure
 
 
 async def _provide_keys(connection: HomeConnection, screen: Screen) -> None:
@@ -251,6 +260,8 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
         [rule] = [rule for rule in kept_rules(connection.home.root) if rule.key == done.key]
         keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""
         lines.append(f"The node backs it up {done.schedule}{keeps}.")
+        if rule.stdin_from:
+            lines.append("The node does not have the variables of this shell: set those that it needs in the command.")
     return lines
 
 

@@ -20,7 +20,7 @@ EXPLANATION: Final = (
     "has to be told, so that a thief at one of them cannot silence the others.\n\n"
     "It also lets the rules forget the snapshots that this computer's backups have pinned. The pinned snapshots of "
     "other computers stay until you run it there, or forget them by their ids. It ends the warning about files that "
-    "changed while a backup read them.\n\n"
+    "a backup could not read, or that changed meanwhile.\n\n"
     "A replaced computer's last backup may turn up after an earlier one was restored. Name its FOLDER to confirm "
     "that you have taken from it what you need."
 )

@@ -258,7 +258,7 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     for flaw in describe_flaws(plan.unread, plan.changing):
         screen.warn(flaw)
     for pattern in plan.unmatched:
-        screen.warn(f"The pattern {pattern!r} matches nothing in this backup: check how it is written.")
+        screen.warn(f"The pattern {pattern!r} matches nothing: check how it is written.")
     most = None if options.dry_run else _NAMED_MAX
     if options.overwrite or options.dry_run:  # else each is reported when it fails
         _name(

@@ -107,7 +107,7 @@ def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen
     screen.document(done)
     screen.say(safe_line(f"{done.key} is backed up {done.schedule} from {done.folder}."))
     for note in (*done.notes, *node_notes(connection)):
-        screen.note(safe_line(note))
+        screen.warn(note)
 
 
 def node_notes(connection: HomeConnection) -> list[str]:

@@ -101,6 +101,8 @@ def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
         *([repr(snapshot.name)] if snapshot.name else []),
         *(["imported"] if snapshot.imported else []),
         *(["partial"] if snapshot.partial else []),
+        *(["with older files"] if snapshot.unread and not snapshot.partial else []),
+        *(["with changing files"] if snapshot.changing else []),
         *(["damaged"] if snapshot.damaged else ["incomplete"] if snapshot.lacking else []),
     )
     return "  ".join(columns)

@@ -1,0 +1,66 @@
+"""Remember the files that the last backup could not read, or that kept changing, so that `status` can name them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+from shlex import quote
+from typing import Final
+
+import msgspec
+from blake3 import blake3
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.core.files.names import lies_in
+from capsa.core.health.diagnosis.findings import Finding, Level
+
+_PREFIX: Final = "flawed-"
+_CHANGING: Final = "changed during the last backup, so the stored content may be inconsistent."
+_FAILED: Final = "could not be stored by the last backup."
+
+
+class _Note(Struct, frozen=True, array_like=True):
+    key: str
+    changing: frozenset[str] = frozenset()
+    failed: frozenset[str] = frozenset()
+    acknowledged: frozenset[str] = frozenset()
+    """The files of which the owner has said that they may change."""
+
+
+def note_flawed(root: Path, key: str, changing: Iterable[str], failed: Iterable[str]) -> None:
+    """Note the marked and the failed files of a folder's last run."""
+    before = next(iter(HomeNotes(root).read_all(_name_of(key), _Note)), _Note(key))
+    if (note := replace(before, changing=frozenset(changing), failed=frozenset(failed))) != before:
+        _write(root, note)
+
+
+def acknowledge_flawed(root: Path, key: str) -> None:
+    """Accept the files that are noted for the backups under a key, or for all. A later failure is reported again."""
+    for note in HomeNotes(root).read_all(_PREFIX, _Note):
+        if not key or lies_in(note.key, key):
+            _write(root, replace(note, failed=frozenset(), acknowledged=note.acknowledged | note.changing))
+
+
+def check_flawed(root: Path) -> list[Finding]:
+    """Return the findings on files that were not acknowledged. That takes no keys."""
+    return [
+        Finding(
+            "backup",
+            Level.WARNING,
+            f"{min(files)}{f' and {len(files) - 1:,} more' * (len(files) > 1)} {flaw}",
+            f"Remove the cause and back up again, or accept it with: capsa meant {quote(note.key)}",
+        )
+        for note in HomeNotes(root).read_all(_PREFIX, _Note)
+        for files, flaw in ((note.failed, _FAILED), (note.changing - note.acknowledged, _CHANGING))
+        if files
+    ]
+
+
+def _write(root: Path, note: _Note) -> None:
+    HomeNotes(root).write(_name_of(note.key), msgspec.msgpack.encode(note))
+
+
+def _name_of(key: str) -> str:
+    return _PREFIX + blake3(key.encode()).hexdigest(16)
