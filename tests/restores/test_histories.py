@@ -9,7 +9,7 @@ from tests.restores.histories import live, load_code
 from tests.restores.oracle import describe, differences
 from tests.restores.trees import FIXED, remove
 
-SEEDS = [pytest.param(number, marks=pytest.mark.gate if number < 12 else pytest.mark.full) for number in range(40)]
+SEEDS = [pytest.param(number, marks=pytest.mark.gate if number < 8 else pytest.mark.full) for number in range(40)]
 
 
 @pytest.fixture(scope="module", autouse=True)

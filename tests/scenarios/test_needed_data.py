@@ -594,7 +594,7 @@ def test_a_backup_stores_the_lost_record_of_the_schedule_again(among):
 def test_a_snapshot_shows_what_its_run_read_though_another_version_is_stored_meanwhile(among, monkeypatch):
     @among()
     async def story(net):
-        async def overtaken(snapshot):
+        async def overtaken(snapshot, **_):
             other = [NewFile("docs/thesis", b"from another computer")]
             await write_several(snapshot._connection, other, PutOptions(new_version=True))
             return await compare(snapshot)
@@ -663,7 +663,7 @@ def test_a_backup_fails_if_its_snapshot_turns_out_to_be_damaged(among, monkeypat
         pack, compare = (await net.version("mailbox")).root, RunSnapshot.compare
         await net.rot(pack)
 
-        async def notice(snapshot):
+        async def notice(snapshot, **_):
             with suppress(NotFoundError):
                 await snapshot._connection.link.fetch(pack)
             return await compare(snapshot)

@@ -63,7 +63,7 @@ def test_a_damaged_backup_gives_what_it_has_fails_and_names_the_newest_readable_
         root = (await net.at("ann", find_snapshots))[-1].record.listing
         pages = await net.at("ann", lambda home: ListingPages.read(home.link, [root]))
         await net.rot(
-            {"file": (await net.version("second")).root, "leaf": [*pages.users][2].id, "listing": root.id}[lost]
+            {"file": (await net.version("second")).root, "leaf": [*pages.users][-1].id, "listing": root.id}[lost]
         )
         done = await net.at("ann", restore_folder, "docs", net.folder / "back", {})
         back = _read(net.folder / "back" / "docs")

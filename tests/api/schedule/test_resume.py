@@ -537,6 +537,29 @@ async def test_a_schedule_whose_claim_was_released_is_stored_again_at_once(house
         assert await stored_claim() != first
 
 
+async def test_a_replacement_names_what_it_cannot_restore_or_take_over(house):
+    laptop = await house.first(OFTEN + "exclude_file = ['~/list', '~/.secret']\nexclude_larger_than = '1kB'\n")
+    laptop.write(**{"Mu\u0308ller": b"letter", "program": b"", "large": bytes(1001)})
+    (laptop.documents / "program").chmod(0o4755)
+    for name in ("list", ".secret"):
+        (laptop.user / name).touch()
+    await laptop.night()
+    async with laptop.client() as client:
+        await client.backup(laptop.user / "dump", stdin_from="echo dump", daily="03:00")
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        assert (await client.restore_backup("documents")).notes == (
+            "Not restored: setuid or setgid (needs --privileged), of documents/program.",
+        )
+        hidden, missing = (await client.resume_backup("documents")).notes
+        with pytest.raises(RefusedError, match="--stdin-from"):
+            await client.resume_backup("dump", anyway=True)
+    assert "~/.secret is not used" in hidden and "list is missing" in missing
+    assert {path.name for path in new.documents.iterdir()} == {"Mu\u0308ller", "program"}
+    [rule] = read_settings(new.root).keep
+    assert (rule.exclude_file, rule.exclude_larger_than) == (("~/list",), 1000)
+
+
 async def test_locked_keys_notice_that_the_backups_elsewhere_have_ceased(house, monkeypatch):
     laptop = await house.first()
     laptop.write(letter=b"Monday")

@@ -23,6 +23,7 @@ from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.copies.reconciliation import reconcile_if_due, release_claims, renew_claims
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.after_put import Before, CopiesPendingError, Mirror, find_waiting
+from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.files.run_snapshot import RunSnapshot
@@ -419,7 +420,8 @@ class _Run:
         limit = None if self._order.by_hand or limit == ALL_MAY_GO else limit
         predecessors = (await connection.roster()).predecessors(connection.home.node)
         try:
-            mirror = Mirror(connection, self._sources, limit, predecessors, self._look_for)
+            track = partial(track_folder, connection)
+            mirror = Mirror(connection.files(), self._sources, limit, predecessors, self._look_for, track=track)
             async for _ in mirror.carry_out(before):
                 pass
         except CapsaError as error:

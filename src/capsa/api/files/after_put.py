@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
@@ -23,6 +24,7 @@ from capsa.client.catalog.removal import Removed
 from capsa.client.files.disk_paths import status_of
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
+from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
 from capsa.core.catalog.view import KeyView
@@ -62,7 +64,7 @@ async def finish_put(
     if mirror is not None:
         try:
             predecessors = (await connection.roster()).predecessors(connection.home.node)
-            folders = Mirror(connection, sources, mirror, predecessors)
+            folders = Mirror(connection.files(), sources, mirror, predecessors, track=partial(track_folder, connection))
             async for removed in folders.preview() if dry_run else folders.carry_out(make):
                 for one in made[reported:]:
                     yield one
@@ -97,17 +99,20 @@ class Mirror:
 
     def __init__(
         self,
-        connection: HomeConnection,
+        files: Files,
         sources: PutSources,
         limit: MirrorLimit | None,
         predecessors: Collection[NodeId] = (),
         on_gone: Callable[[Sequence[KeyView]], Awaitable[None]] | None = None,
+        *,
+        track: Callable[[str, str], Sequence[str]] = lambda folder, key: (),
     ) -> None:
         """Prepare it for the folders of a put that has ended, on the computer that replaces these `predecessors`.
 
-        Without a `limit` all may go. `on_gone` is given the keys that are to go, before any does.
+        Without a `limit` all may go. `on_gone` is given the keys that are to go, before any does. `track` returns
+        the former paths of a folder.
         """
-        self._files = files = connection.files()
+        self._files = files
         self._on_gone = on_gone
         self._limit = limit
         self._unstored = sources.unstored
@@ -119,7 +124,7 @@ class Mirror:
                     sources.key_of(path),
                     sources.exclusions.of(path),
                     borders=sources.borders_of(Path(path)),
-                    former=track_folder(connection, path, sources.key_of(path)),
+                    former=track(path, sources.key_of(path)),
                 ),
                 sources.unstored,
                 predecessors,

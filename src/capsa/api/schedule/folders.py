@@ -126,7 +126,8 @@ async def backup(
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("meant", "dry_run", "reread", "verbose")}
     order = BackupOrder(rule, report=report, progress=progress, begin=begin, **flags)
     if "time" in options:
-        return await import_folder(connection, order, _past_time(options["time"], began))
+        async with snapshots_turn(root, lock_of(key)):  # a put of the same keys would take its claims for stale
+            return await import_folder(connection, order, _past_time(options["time"], began))
     if not rule.before and not rule.stdin_from and (is_scheduled or not rule.after):
         check_folder(rule.folder)
     is_moved = kept is not None and _source_of(kept) != _source_of(rule)

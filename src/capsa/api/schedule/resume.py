@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace as with_fields
@@ -107,7 +108,7 @@ async def restore_backup(
     if not done.files_total:
         return done
     real, shown = without_links(place), with_fields(connection, view=contents)
-    unreadable: list[str] = []
+    unreadable, lacking = list[str](), defaultdict[str, list[str]](list)
 
     async def write_round() -> None:
         nonlocal done
@@ -129,15 +130,20 @@ async def restore_backup(
                         (f"{result.key} is not restored: {result.error.message}",) if done.failed < NAMED_MAX else ()
                     )
                     done = replace(done, failed=done.failed + 1, notes=(*done.notes, *named))
-                count(0, not isinstance(result, FailedFile) and result.is_counted)
+                    count(0)
+                    continue
+                for what in result.lacking:
+                    lacking[what].append(result.key or "")
+                count(0, result.is_counted)
 
     await visits.spool_beside(real)
     note_begun(connection.home.root, record)
     await visits.write(contents, key, write_round)
     note_finished(connection.home.root, record)  # the backup stays paused while files are missing
+    notes = [f"Not restored: {what}, of {_listed(keys, len(keys))}." for what, keys in lacking.items()]
     if unreadable and (readable := await find_readable(connection, key, backup.snapshots, unreadable)):
-        done = replace(done, notes=(*done.notes, describe_readable(key, Snapshot.of(readable))))
-    return done
+        notes.append(describe_readable(key, Snapshot.of(readable)))
+    return replace(done, notes=(*done.notes, *notes))
 
 
 async def _plan_restore(

@@ -13,13 +13,17 @@ from capsa.api.copies.compaction import preview_compaction
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_care, ask_status
 from capsa.api.members.network import ask_balance
+from capsa.client.batches import abatched
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.needs.walk import NeededData
 from capsa.client.search.index import NameIndex
+from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
+from capsa.core.hash_set import HashSet
+from capsa.core.messages import LIST_MAX
 from capsa.core.search.lines import ID_PART
 from capsa.core.search.usage import FolderUsage, Usage
 from capsa.core.text.times import moment
@@ -84,12 +88,13 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
     async for part, _ in index.parts(KeyRange(selection.key, KeyRange.under(selection.prefix).high)):
         await connection.workers.run(Lane.SEAL, usage.add, part)
     total = usage.folders[""]
+    await _add_imported(connection, usage, selection)
     if usage.removed:
         needed = await NeededData.open(connection.link, contents)
         async for version, _ in needed.pages.versions(map(KeyRange.only, usage.removed)):
             name = version.dot.device[:ID_PART], version.dot.sequence, version.dot.index
             usage.add_shown(version.key, usage.removed.get(version.key, {}).pop(name, 0))
-    elif selection.key and not total.versions:
+    elif selection.key and not (total.versions or total.snapshots):
         raise nothing_under(selection.key)
     folders = [
         UsedFolder.of(key, found) for key, found in usage.folders.items() if key and found.versions + found.snapshots
@@ -117,3 +122,18 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
     if estimated and not elsewhere:  # no holder tells, and only other computers have its receipts
         return replace(found, here=balance.here)
     return replace(found, here=balance.here, elsewhere=elsewhere, kept_by=balance.kept_by, estimated=estimated)
+
+
+async def _add_imported(connection: HomeConnection, usage: Usage, selection: Selection) -> None:
+    """Add the content that only imported snapshots have under its name: the catalog does not list it."""
+    link, contents, seen = connection.link, await connection.contents(), HashSet()
+    needed = await NeededData.open(
+        link, contents, [one for one in await read_snapshots(link, contents) if one.imported]
+    )
+    async for batch in abatched(needed.pages.versions(KeyRange.of_folder(selection.key)), LIST_MAX):
+        views = await contents.look_up_all(version.key for version, _ in batch)
+        for version, _ in batch:
+            is_listed = any(one.digest == version.digest for one in views[version.key].versions)
+            if version.size and not is_listed and (version.key, version.digest) not in seen:
+                seen.add((version.key, version.digest))
+                usage.add_shown(version.key, version.size)

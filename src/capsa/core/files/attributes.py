@@ -6,7 +6,6 @@ POSIX ACLs are extended attributes in the layout of Linux (`posix_acl_xattr.h`);
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from enum import IntEnum
 from struct import Struct as Layout
 from typing import Annotated, Final
@@ -86,8 +85,10 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
     def parse(cls, encoded: Buffer) -> Attributes:
         """Read what `encode` returned; raises `FormatError`."""
         if encoded[:1] != _FOUR_FIELDS:
-            with suppress(FormatError):
+            try:
                 return decode(NamedAttributes, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
+            except FormatError:  # the other fields still count
+                pass
         return decode(cls, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
 
     def encode(self) -> bytes:
@@ -132,10 +133,12 @@ def with_name(encoded: bytes, name: bytes) -> bytes:
 
 def name_in(encoded: bytes) -> bytes:
     """Return the exact name in encoded attributes; nothing if they have none."""
-    if encoded[:1] not in (b"", _FOUR_FIELDS):
-        with suppress(FormatError):
-            return found.name if isinstance(found := Attributes.parse(encoded), NamedAttributes) else b""
-    return b""
+    if encoded[:1] in (b"", _FOUR_FIELDS):
+        return b""
+    try:
+        return decode(NamedAttributes, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True).name
+    except FormatError:  # they are labels
+        return b""
 
 
 def look_alike(one: bytes, other: bytes) -> bool:

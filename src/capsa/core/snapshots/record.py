@@ -77,7 +77,7 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
         return self if maker == self.device else InheritedRecord(**msgspec.structs.asdict(self), maker=maker)
 
     def encode(self) -> bytes:
-        run = getattr(self, "run", None)
+        run = self.run if isinstance(self, FolderSnapshotRecord | RepackedRecord) else None
         return encode(msgspec.structs.replace(self, run=without_added(run, _ADDED_TO_RUNS)) if run else self)
 
 

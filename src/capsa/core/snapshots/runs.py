@@ -102,7 +102,9 @@ class Tally(Struct):
 
     def add(self, key: str, what: Literal["new", "changed", "gone"]) -> None:
         """Count a file."""
-        setattr(self, what, getattr(self, what) + 1)
+        self.new += what == "new"
+        self.changed += what == "changed"
+        self.gone += what == "gone"
         if self.changes is not None:
             self.changes[key] = what
 

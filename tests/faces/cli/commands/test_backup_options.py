@@ -38,7 +38,7 @@ def test_restics_exclusions_hold_in_a_schedule_and_delete_spares_what_they_left_
     write(ann.docs, {"extra": "", "later/.nobackup": "", "later/x": "", "larger": "x" * 200})
     assert ann.restore("docs", "--in-place", "--delete", "--yes")["extra"] == [str(ann.docs / "extra")]
     ann.backup("--daily", "03:00", "--exclude-file", "", "--exclude-larger-than", "")
-    assert {"docs/new.iso", "docs/large"} < ann.keys() and "docs/later/x" not in ann.keys()
+    assert {"docs/new.iso", "docs/large"} < ann.keys() and ann.keys("docs/later/") == {"docs/later/.nobackup"}
 
 
 @pytest.mark.parametrize(
@@ -132,6 +132,8 @@ def test_an_import_changes_no_current_file_forgets_nothing_and_comes_first(ann, 
     assert [one["time"] for one in listed[:2]] == ["2020-01-01T00:00:00Z", "2021-03-04T04:06:07Z"]
     assert [one["imported"] for one in listed] == [True, True, True, False]
     assert ann.keys() == ann.keys("--at", "latest") == ALL
+    with capsa.Client(ann.home) as client:
+        assert client.usage().total.snapshots == listed[0]["bytes"]
     assert ann.restore("docs", "-o", "out")["snapshot"] == real
     assert ann("backup", "old", "--as", "docs", "--time", "2020-01-01 00:00Z").last["snapshot"] == listed[0]
     ann("restore", "docs", "--in-place", "--at", "2021-12-31", "--delete", "--yes", code=7)

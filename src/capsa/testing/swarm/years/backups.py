@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import os
 import random
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Set
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 
 from msgspec.structs import replace
 
+from capsa.api.backup.restore import dismiss_restore
 from capsa.api.backup.run import BackupOrder, BackupSummary, back_up
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
@@ -25,6 +26,7 @@ from capsa.api.schedule.run import keep_folder
 from capsa.api.schedule.status import KeptRecords, read_records, write_records
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
+from capsa.api.snapshots.restores import check_restores
 from capsa.client.puts.jobs import ignore_progress
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId
@@ -57,6 +59,8 @@ class Backups:
         """The result of each computer's last backup by hand."""
         self.in_use = set[str]()
         """The computers that have made a backup."""
+        self._restores = Counter[str]()
+        """By computer, how many restores have begun and not come to their end."""
         self._folders: dict[str, Folder] = {}
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """One thing at a time is done to a computer's folder."""
@@ -140,6 +144,7 @@ class Backups:
         is_contested = cast.is_concurrent and (cast.plan.one_folder or cast.plan.has(Does.STEAL))
         if snapshot is not None and not snapshot.partial and not is_contested:
             book.backed_up[snapshot.id] = {key: put.content for key, put in puts.items()}
+            book.carried[snapshot.id] = snapshot.unread if self._is_restoring(home) else ()
             if not book.forks:
                 book.last_run[home] = snapshot.id
         if Feature.OLD_FILES in cast.plan.features:
@@ -208,6 +213,19 @@ class Backups:
         """Whether a computer backs up its folder by itself."""
         return bool(read_settings(self._cast.folder_of(home).root).keep)
 
+    def _is_restoring(self, home: str) -> bool:
+        """Whether a computer's restore was interrupted, and its status says that it is not finished."""
+        return self._restores[home] > 0 and bool(check_restores(self._cast.folder_of(home).root))
+
+    async def finish_restore(self, home: str, chance: random.Random) -> None:
+        """Follow the advice on an unfinished restore: repeat it, and dismiss it if that does not end it."""
+        if self._is_restoring(home):
+            await self.restore(Command(home), chance)
+        if self._is_restoring(home):
+            await self._cast.command(
+                Command(home), lambda connection: dismiss_restore(connection, self.folder(home).key)
+            )
+
     def has_inherited(self, home: str) -> bool:
         """Whether a computer replaces one that had a folder under the same key."""
         cast, key = self._cast, self.folder(home).key
@@ -237,7 +255,7 @@ class Backups:
             puts = {key: book.begin_put(how.home, key, data) for key, data in files.items()}
             had = {key: folder.had.pop(key) for key in (*files, *folder.deleted) if key in folder.had}
             with book.removing(how.home, sorted(folder.deleted), of={how.home, *cast.revoked}):
-                if not await store(connection, folder, puts):
+                if not await store(connection, folder, puts) or self._is_restoring(how.home):  # then deletions wait
                     return False
             if not book.is_rewritten(since=folder.stored_at):  # a version from the bin stays until a run has found it
                 self._check_gone(how.home, {key: had[key] for key in folder.deleted & had.keys()}, devices)
@@ -266,7 +284,9 @@ class Backups:
         async def work(connection: HomeConnection) -> bool:
             before, backups = folder.read(), await list_backups(connection)
             paused = any((one.key, one.state) == (folder.key, "paused") for one in backups.folders)
+            self._restores[how.home] += 1
             await (restore_backup(connection, folder.key, folder.path) if paused else _fetch(connection, folder))
+            self._restores[how.home] -= 1
             folder.had |= {key: data for key, data in folder.read().items() if key not in before}
             folder.stored_at = 0.0
             if paused:

@@ -53,6 +53,8 @@ class Book:
         """The folders to whose snapshots keep rules were applied."""
         self.backed_up: dict[str, dict[str, bytes]] = {}
         """The files that each snapshot must restore, by its id."""
+        self.carried: dict[str, tuple[str, ...]] = {}
+        """The further files that a snapshot said it has carried over for an unfinished restore, by its id."""
         self.last_run: dict[str, str] = {}
         """The id of the snapshot of each computer's last backup, if the owner was told of it."""
         self.forks: dict[str, float] = {}

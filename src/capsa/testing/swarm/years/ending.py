@@ -133,6 +133,7 @@ class Ending:
         cast.tell("each computer backs up and repairs")
         for home in cast.living:
             await self._upkeep.notice_losses(home)
+            await self._backups.finish_restore(home, self._chance)
             if home in self._backups.in_use:
                 await self._back_up(home)
         reports = {home: await cast.command(Command(home), repair_copies) for home in cast.living}

@@ -100,6 +100,8 @@ class Restores:
         found = {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
         shutil.rmtree(target)
         expected = book.backed_up.setdefault(snapshot.id, found)
+        for key in book.carried.get(snapshot.id, ()):  # each must be there, and the same in every restore
+            expected.setdefault(key, found.get(key, b""))
         for key in sorted(found.keys() | expected.keys()):
             if found.get(key) != expected.get(key):
                 fault = "is missing" if key not in found else "differs" if key in expected else "is extra"
