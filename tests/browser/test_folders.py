@@ -122,6 +122,21 @@ def test_a_backup_says_what_failed_and_an_earlier_day_comes_back(site, open_page
     ]
     assert [site.file("GET", key).body for key in keys_of(site) if key.startswith("before-restore/")] == [b"spoilt"]
 
+    def with_a_loss(route):
+        """Answer as the node does for a backup that cannot be read in full."""
+        answer, readable = route.fetch().json(), {"id": "0123456789abcdef", "created": "2024-03-01T12:00:00Z"}
+        for job in answer["restorations"]:
+            job |= {"state": "failed", "problem": "1 file could not be restored.", "readable": readable}
+        route.fulfill(json=answer)
+
+    page.route("**/api/v1/restorations", with_a_loss)
+    page.reload()
+    press(page, "Restore that backup")
+    with page.expect_request("**/local/backups/restore") as asked:
+        press(page, "Restore here")
+    assert asked.value.post_data_json["at"] == "0123456789abcdef"
+    page.unroute_all(behavior="ignoreErrors")
+
 
 def test_settings_are_changed_and_a_refusal_keeps_the_dialog(site, open_page):
     page = open_page("#/settings/")

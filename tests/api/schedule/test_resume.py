@@ -539,7 +539,8 @@ async def test_a_schedule_whose_claim_was_released_is_stored_again_at_once(house
 
 async def test_a_replacement_names_what_it_cannot_restore_or_take_over(house):
     laptop = await house.first(OFTEN + "exclude_file = ['~/list', '~/.secret']\nexclude_larger_than = '1kB'\n")
-    laptop.write(**{"Mu\u0308ller": b"letter", "program": b"", "large": bytes(1001)})
+    laptop.write(program=b"", large=bytes(1001))
+    (laptop.documents / "Mu\u0308ller").touch()
     (laptop.documents / "program").chmod(0o4755)
     for name in ("list", ".secret"):
         (laptop.user / name).touch()

@@ -11,15 +11,18 @@ from typing import Final
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, find_place, local, without_links
 from capsa.api.snapshots.listing import find_snapshots
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.files.disk_paths import name_of, part_of, status_of
+from capsa.client.files.disk_paths import part_of, status_of
+from capsa.client.gets.restore import selected
 from capsa.client.puts.walk import shown
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import newest_first
+from capsa.core.catalog.disk_names import DiskNames
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import NodeId, format_id
 from capsa.errors import RefusedError
 
@@ -69,10 +72,16 @@ def taken(key: str, what: str, apart: str) -> RefusedError:
 
 
 async def _sample(contents: Contents, key: str) -> list[VersionEntry]:
-    return [view.versions[0] for view in await contents.views(KeyRange.under(key + SEPARATOR), _SAMPLE)]
+    """Return the first files under a key, with their folders."""
+    inner = (one async for one in selected(contents, Selection(key)) if one.key != key)
+    return await anext(abatched(inner, _SAMPLE), [])
 
 
 def _resembles(folder: Path, key: str, sample: list[VersionEntry]) -> bool:
     """Whether a folder has at least half of some stored files."""
-    paths = (folder.joinpath(*map(name_of, one.key[len(key) + 1 :].split(SEPARATOR))) for one in sample)
-    return 2 * sum(map(os.path.lexists, paths)) >= len(sample)
+    names, depth = DiskNames(), key.count(SEPARATOR) + 1
+    for one in sample:
+        names.learn(one)
+    files = [one for one in sample if not one.is_folder_metadata] or sample
+    paths = (folder.joinpath(*map(os.fsdecode, names.of(one)[depth:])) for one in files)
+    return 2 * sum(map(os.path.lexists, paths)) >= len(files)

@@ -118,7 +118,9 @@ class Outfit(Struct):
         wanted: dict[bytes, bytes | None] = {
             name: None for name in present if name.startswith(removed) and name not in extras.unread
         }
-        failed = list(extras.unread)
+        failed, known = list(extras.unread), {*wanted, *extras.unread, *dict(extras.extended)}
+        staying = [name for name in present if name.startswith(_REMOVED_PRIVILEGED) and name not in known]
+        self.lacking += [f"absence of {os.fsdecode(name)}{PRIVILEGED}" for name in staying]
         for name, value in extras.extended:
             if name in (ACCESS_ACL, DEFAULT_ACL):
                 wanted[name] = renumbered(value, number_of) if with_acl else None
