@@ -28,7 +28,7 @@ class Wakeable:
         return b"" if self._door in ready else os.read(self._descriptor, size)
 
     def is_ready(self, seconds: float) -> bool:
-        """Whether a read would not wait, or would not after so many seconds."""
+        """Wait up to `seconds` for input, and return whether a read would now return at once."""
         return bool(select.select([self._descriptor, self._door], [], [], seconds)[0])
 
     def wake(self) -> None:

@@ -92,9 +92,10 @@ class Restored(Struct, frozen=True):
 
 
 class Comparison(Struct, frozen=True):
-    """What was found of existing files: some keys are the `same`, unless they changed `since_ns`.
+    """The result of comparing the files on the disk with the stored ones.
 
-    Only the `replaceable` ones may be overwritten.
+    The keys in `same` match, unless their files changed after `since_ns`.
+    Only the keys in `replaceable` may be overwritten.
     """
 
     same: Container[str]
