@@ -51,6 +51,15 @@ def test_the_heads_before_a_time_are_told_to_their_owner():
     assert rows.before(ANN.owner, NOW + 3 * DAY) == ((head(19).signed,), NOW + 19)
 
 
+def test_the_last_but_one_head_of_a_second_is_kept_as_long_as_the_last():
+    state = State(apsw.Connection(":memory:"))
+    for number, second in enumerate((0, 1, 1, 1, 2), start=1):
+        state.old_heads.add([head(number)], NOW + second)
+    assert state.old_heads.before(ANN.owner, NOW + 2) == (tuple(head(number).signed for number in (4, 3, 1)), NOW)
+    state.old_heads.thin(NOW + DAY, NOW + DAY)
+    assert [*state.values_under("").values()] == [head(5).signed]
+
+
 def test_a_flood_pushes_out_no_old_head_and_harms_no_other_owner(monkeypatch):
     monkeypatch.setattr(old_heads, "OLD_HEADS_SIZE_MAX", 10 * 1024)
     rows = State(apsw.Connection(":memory:")).old_heads

@@ -99,7 +99,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302, 130005, 140418, 140285, 140051],
+    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045],
     ids=[
         "a superseded schedule is lost",
         "a schedule was released",

@@ -1,6 +1,7 @@
 """The heads that each device had, by their time of arrival (`capsa.core.catalog.old_heads`).
 
-They are single values, `old head OWNER DEVICE TIME`: a table of their own would lock out the releases before.
+They are single values, `old head OWNER DEVICE TIME`: a table of their own would lock out the releases before. If
+several heads came in one second, the last but one is kept, too: the pages of the last may never arrive.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from capsa.node.state.database import Database
 _PREFIX: Final = "old head "
 _UNDER: Final = "FROM meta WHERE key > ?1 AND key < ?1 || '~'"
 _DIGITS: Final = 12
+_PREVIOUS: Final = "-previous "
+"""Follows the device in the key of the last but one head of a second."""
 
 
 class OldHeads:
@@ -26,7 +29,7 @@ class OldHeads:
         self._database = database
 
     def add(self, heads: Iterable[Head], now: float) -> None:
-        """Note that these heads are the newest of their devices, in place of those that came in the same second."""
+        """Note that these heads are the newest of their devices."""
         for head in heads:
             owner = f"{_PREFIX}{head.owner.hex()} "
             device = f"{owner}{head.device.hex()} "
@@ -34,27 +37,40 @@ class OldHeads:
                 continue
             [(size,)] = self._database.rows(f"SELECT total(max(length(value), ?2)) {_UNDER}", owner, CHARGE_MIN)
             if float(str(size)) + len(head.signed) <= OLD_HEADS_SIZE_MAX:
-                self._database.set_value(_key(device, max(1, int(now))), head.signed)
+                last, previous = _keys(device, max(1, int(now)))
+                if replaced := self._database.value(last):
+                    self._database.set_value(previous, replaced)
+                self._database.set_value(last, head.signed)
 
     def before(self, owner: OwnerId, time: int) -> tuple[tuple[bytes, ...], int]:
         """Return the last heads of an owner's devices that came before a Unix time, and when the first one came."""
         devices = sorted(self._arrivals(f"{_PREFIX}{owner.hex()} ").items(), key=lambda one: one[1][0])
-        keys = ([_key(device, at) for at in times if at < time][: -TOLD_MAX - 1 : -1] for device, times in devices)
-        heads = fitting([self._database.value(key) or b"" for key in some] for some in keys)
+        heads = fitting(self._last(device, [at for at in times if at < time]) for device, times in devices)
         return heads, devices[0][1][0] if devices else 0
+
+    def _last(self, device: str, times: list[int]) -> list[bytes]:
+        """Return the last heads that came at some times, the newest first."""
+        keys = [_keys(device, at)[0] for at in reversed(times[-TOLD_MAX:])]
+        if times:  # only of the last second: the other places go to older heads, whose pages had more time
+            keys.insert(1, _keys(device, times[-1])[1])
+        return [signed for key in keys if (signed := self._database.value(key))][:TOLD_MAX]
 
     def thin(self, now: float, ripe: float) -> None:
         """Delete the heads that need not be kept any longer; writes nothing if there are none."""
         devices = self._arrivals(_PREFIX).items()
-        if gone := [(_key(device, at),) for device, times in devices for at in thin(times, now=now, ripe=ripe)]:
+        seconds = (_keys(device, at) for device, times in devices for at in thin(times, now=now, ripe=ripe))
+        if gone := [(key,) for keys in seconds for key in keys]:
             self._database.write(lambda: self._database.each("DELETE FROM meta WHERE key=?", gone))
 
     def _arrivals(self, prefix: str) -> dict[str, list[int]]:
         devices = defaultdict[str, list[int]](list)
         for key in (str(row[0]) for row in self._database.rows(f"SELECT key {_UNDER} ORDER BY key", prefix)):
-            devices[key[:-_DIGITS]].append(int(key[-_DIGITS:]))
+            if _PREVIOUS not in key:
+                devices[key[:-_DIGITS]].append(int(key[-_DIGITS:]))
         return devices
 
 
-def _key(device: str, arrived: int) -> str:
-    return f"{device}{arrived:0{_DIGITS}}"
+def _keys(device: str, arrived: int) -> tuple[str, str]:
+    """Return the keys of the last head that came in a second, and of the head before it."""
+    time = f"{arrived:0{_DIGITS}}"
+    return device + time, device.rstrip() + _PREVIOUS + time
