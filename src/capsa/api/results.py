@@ -283,6 +283,10 @@ class Restoration(Struct, frozen=True):
     size_total: int = 0
     failed: int = 0
     notes: tuple[str, ...] = ()
+    unread: tuple[str, ...] = ()
+    """The files and folders that the backup could not read: they are older than the rest, or missing."""
+    changing: tuple[str, ...] = ()
+    """The files that changed while the backup read them: their content may be inconsistent."""
 
 
 class Resumption(Struct, frozen=True):

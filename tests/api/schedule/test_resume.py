@@ -9,6 +9,7 @@ import stat
 import time
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -22,6 +23,7 @@ from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.file_warnings import check_file_warnings
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.control.copies import Finding, Verified, Verify
@@ -30,7 +32,9 @@ from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.faces.cli.demo import processes
 from capsa.node.blocks.fetcher import Fetcher
+from tests.faces.cli.commands.test_backup_changes import keep_changing
 
 pytestmark = pytest.mark.full
 
@@ -299,6 +303,45 @@ async def test_where_runs_end_without_a_snapshot_the_folder_is_restored_as_it_wa
         assert tree(new.documents) == tree(laptop.documents)
         assert done.made is None and "as it was last stored" in done.notes[0]
         assert not (await client.resume_backup("documents", new.documents)).notes
+
+
+@pytest.mark.parametrize("is_regular", [False, True])
+async def test_nothing_of_an_interrupted_run_over_a_watched_folder_is_restored(house, monkeypatch, is_regular):
+    laptop = await house.first(OFTEN + "watch = true")
+    laptop.write(database=b"Monday")
+    await laptop.next_run()
+    laptop.write(database=b"finished", journal=b"finished")
+    await laptop.next_run()
+    finished = tree(laptop.documents)
+    laptop.write(database=b"interrupted")
+    (laptop.documents / "journal").unlink()
+    with monkeypatch.context() as patch, pytest.raises(InterruptedError):
+        patch.setattr("capsa.api.files.run_snapshot.RunSnapshot.make", mock.Mock(side_effect=InterruptedError))
+        await (laptop.night() if is_regular else laptop.next_run())
+    async with laptop.client() as client:
+        await client.wait()
+        await client.restore_folder("documents", laptop.user / "out")
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        assert "documents/database" in (await client.restore_backup("documents")).notes[-1]
+        await client.resume_backup("documents")
+        assert await client.read("documents/database", at="interrupted") == b"interrupted"
+    assert tree(new.documents) == tree(laptop.user / "out/documents") == finished
+
+
+async def test_a_replacement_knows_the_marked_files_and_its_restore_is_no_success(house, monkeypatch):
+    laptop = await house.first(OFTEN)
+    laptop.write(database=b"Monday")
+    with monkeypatch.context() as patch:
+        keep_changing(patch, laptop.documents / "database")
+        await laptop.night()
+    new = await house.next("new", "laptop")
+    assert "documents/database changed" in check_file_warnings(new.root)[0].message
+    words = ("resume", "documents", "--restore")
+    outcome = await asyncio.to_thread(processes.run, new.root, *words, environment={"HOME": str(new.user)})
+    assert (outcome.code, outcome.documents[0]["changing"]) == (1, ["documents/database"])
+    await new.night()
+    assert not check_file_warnings(new.root)
 
 
 async def test_files_are_not_given_up_while_a_member_may_have_them(house):

@@ -20,6 +20,7 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.gets.restore import selected
+from capsa.client.snapshots.checkpoints import LAMPORT_MAX, current_at, read_checkpoint
 from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_entries, open_remains, open_snapshot
 from capsa.client.snapshots.series import newest_first
@@ -126,17 +127,22 @@ async def add_later_files(
 ) -> tuple[Contents, int]:
     """Return the contents of snapshots with the files under a key that watched folders stored since, and their number.
 
-    Most runs of such a folder make no snapshot; one that finds a file gone makes an interim snapshot.
+    Most runs of such a folder end with a checkpoint; one that finds a file gone makes an interim snapshot.
     """
-    later: list[VersionEntry] = []
+    later, catalog = list[VersionEntry](), await connection.contents()
     for snapshot in snapshots:
-        if not (run := snapshot.run) or not run.owns or not await _is_watched(connection, snapshot):
+        if not (run := snapshot.run) or not run.owns:
             continue
-        views = (await connection.contents()).scan_folder(key if key and not is_deep(key) else snapshot.prefix)
+        checkpoint = await read_checkpoint(catalog, snapshot.maker, snapshot.prefix)
+        if checkpoint is None:  # capsa 0.3.0 writes none, so all that it has stored counts
+            checkpoint = LAMPORT_MAX if await _is_watched(connection, snapshot) else 0
+        if checkpoint <= run.lamport:
+            continue
+        views = catalog.scan_folder(key if key and not is_deep(key) else snapshot.prefix)
         changed = {view.key: view async for view in views if view.lamport > run.lamport}
         for name, before in (await contents.look_up_all(changed)).items():
             shown = {one.dot: attributes_of(one) for one in current_of(before)}
-            for entry in current_of(changed[name]):
+            for entry in current_at(changed[name], snapshot.maker, checkpoint):
                 is_new = entry.dot.device == snapshot.maker and entry.lamport > run.lamport
                 if shown[entry.dot] != attributes_of(entry) if entry.dot in shown else is_new:
                     later.append(replace(entry, lamport=changed[name].lamport))
@@ -237,9 +243,10 @@ async def find_later(connection: HomeConnection, key: str, before: Contents | No
     roots = [*before.roots.values()] if before else []
     differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
     later, verifier, folders = Later(0, {}), CopyVerifier(connection.link), set[str]()
+    reader = before if before and before.made else after  # only these contents have their pages in memory
 
     async def versions() -> AsyncIterator[VersionEntry]:
-        while (found := await after.drive(differences.next_one())) is not None:
+        while (found := await reader.drive(differences.next_one())) is not None:
             if found.after is None:
                 later.removed += 1
             elif found.after.dot.device != connection.home.node:  # else its copies may be on their way

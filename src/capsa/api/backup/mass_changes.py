@@ -15,7 +15,7 @@ import msgspec
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import folder_locked, read_note
 from capsa.api.snapshots.create import unpin
-from capsa.api.snapshots.flawed_files import acknowledge_flawed
+from capsa.api.snapshots.file_warnings import acknowledge_file_warnings
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import FindOldHeads
@@ -57,7 +57,7 @@ async def confirm_changes(connection: HomeConnection, folder: str = "", *, pins:
         raise nothing_under(key)
     if pins:
         await unpin(connection, key)
-        acknowledge_flawed(root, key)
+        acknowledge_file_warnings(root, key)
     watch = read_watch(root) or await _first_watch(connection, contents)
     watch = await _compare(connection, contents, watch.accepting(key, contents.lamport))
     try:

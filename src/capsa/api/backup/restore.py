@@ -108,7 +108,7 @@ async def restore_folder(
             await writer.compare(opened, confirm)
             if options.get("dry_run"):
                 return plan.summary
-            note_begun(root, plan.record)
+            _note_begun(root, plan)
             if plan.record.in_place:
                 await writer.make_folders_above()
             await writer.make_way(opened)
@@ -138,6 +138,16 @@ def _lock_names(root: Path, plan: RestorePlan) -> list[str]:
     key, kept, snapshot = plan.summary.key, find_place(root, plan.path), plan.backup.snapshot
     folders = {kept[1] if kept else key, snapshot.prefix if snapshot and plan.record.in_place else key}
     return [*map(lock_of, sorted(folders))]
+
+
+def _note_begun(root: Path, plan: RestorePlan) -> None:
+    """Note the restore. If that fails, it may only go where no backup would take missing files for deleted."""
+    try:
+        note_begun(root, plan.record)
+    except CapsaError as error:
+        if plan.record.in_place or find_place(root, plan.path):
+            error.hint = "Nothing was restored. Free some space there, or restore to another place with -o DIR."
+            raise
 
 
 def _note_restored(connection: HomeConnection, plan: RestorePlan, *, is_newest: bool) -> None:

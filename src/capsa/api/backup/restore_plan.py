@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from pathlib import Path
+from shlex import quote
 from typing import TypedDict
 
 from msgspec import Struct
@@ -19,7 +20,7 @@ from capsa.api.snapshots.point_in_time import When, look_back
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.restore import Order, selected
-from capsa.client.snapshots.lookup import StoredSnapshot, open_remains, open_snapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.files.filenames import plain
@@ -65,33 +66,36 @@ class RestoreArguments(ArchiveArguments, total=False):
 
 
 class RestoreSummary(Struct):
-    """A restore of `key` to a `path`, from a `snapshot`; without one, of what is stored now or several snapshots show.
-
-    Of its `files` (`size` bytes), so many were `unchanged` on the disk; the keys of others there are `different`, and
-    `extra` has the paths of files that it does not have. Other snapshots may be `pinned`, and a `newer` one may lack
-    the key or be unreadable. So many files were `restored`, `deleted` or `failed`; those that were replaced or deleted
-    are `saved` under a key. `lacking` counts files by what could not be restored of them, such as `owner ann`.
-    """
+    """What a restore of `key` to a `path` will do, or has done."""
 
     key: str
     path: str
     snapshot: Snapshot | None = None
+    """None if the files are those that are stored now, or come from several snapshots."""
     files: int = 0
     size: int = 0
+    """The bytes of all `files`."""
     unchanged: int = 0
+    """How many files were on the disk already."""
     different: tuple[str, ...] = ()
+    """The keys of the files that differ on the disk."""
     extra: tuple[str, ...] = ()
+    """The paths of the files that the backup does not have."""
     covered: tuple[str, ...] = ()
     """The folders that have a snapshot of that time, if the rest has none."""
     pinned: tuple[Snapshot, ...] = ()
+    """Other snapshots, which were pinned before a mass change."""
     newer: Snapshot | None = None
+    """A newer snapshot that was passed over: it lacks the key, or cannot be read."""
     restored: int = 0
     deleted: int = 0
     failed: int = 0
     failure: str = ""
-    """Why the first one failed."""
+    """Why the first file failed."""
     saved: str = ""
+    """The key under which the replaced and deleted files were stored."""
     lacking: dict[str, int] = {}
+    """Counts files by the attribute that could not be restored, such as `owner ann`."""
     continued: bool = False
     """Whether this continues an unfinished restore, and so passes over the `newer` backups that were made since."""
     unasked: tuple[str, ...] = ()
@@ -148,22 +152,24 @@ async def plan_restore(
             return await _path_in(Path(into), backup.contents, key, names[-1])
         return find_origin(root, key, names, typed, backup.snapshot, showing)
 
-    backup = None
+    backup, expired = None, list[Path]()
     for begun in read_unfinished(root) if at is None else ():
-        pinned = [one for one in showing if one.id == begun.snapshot]
-        if pinned and (begun.key, begun.patterns) == (key, chosen.name):
-            others = [one for one in newest_first(showing) if one not in pinned]
-            same = ChosenBackup(pinned[0], open_snapshot(connection.link, pinned[0]), others)
-            if begun.with_later:
-                same.contents, same.later = await add_later_files(connection, same.contents, pinned, key)
-            if _real(await path_for(same)) == begun.path:
-                newest = newest_first(showing)[0]
-                backup, done.continued, same.newer = same, True, None if newest in pinned else newest
+        if not begun.snapshot or (begun.key, begun.patterns) != (key, chosen.name):
+            continue
+        if (same := await _backup_of(connection, begun, showing)) is None:
+            expired.append(begun.path)
+        elif _real(await path_for(same)) == begun.path:
+            backup, done.continued = same, True
     if at is not None:
         backup = await _look_back(connection, at, showing, done)
     elif backup is None:
         backup = await choose_backup(connection, key, made_from(typed, showing), wait=options.get("wait", False))
     path, snapshot = await path_for(backup), backup.snapshot
+    if _real(path) in expired:
+        raise RefusedError(
+            f"The restore of {key} cannot continue: its snapshot was forgotten, and has left the bin.",
+            f"Name another snapshot with --at, or give the restore up: capsa restore {quote(key)} --dismiss",
+        )
     chosen.locate(
         path, f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
     )
@@ -188,6 +194,21 @@ async def plan_restore(
     with_later, snapshot_id = backup.later > 0, snapshot.id if snapshot else ""
     record = UnfinishedRestore(key, os.fsencode(_real(path)), snapshot_id, in_place, with_later, chosen.name)
     return RestorePlan(backup, path, chosen, done, record)
+
+
+async def _backup_of(
+    connection: HomeConnection, begun: UnfinishedRestore, showing: Sequence[StoredSnapshot]
+) -> ChosenBackup | None:
+    """Return the backup that a restore began with; from the bin if another computer's keep rules have forgotten it."""
+    link, ranked = connection.link, newest_first(showing)
+    snapshot = next((one for one in ranked if one.id == begun.snapshot), None)
+    if not (snapshot := snapshot or await read_forgotten(link, await connection.contents(), begun.snapshot)):
+        return None
+    backup = ChosenBackup(snapshot, open_snapshot(link, snapshot), [one for one in ranked if one != snapshot])
+    backup.newer = next((one for one in ranked[:1] if one != snapshot), None)
+    if begun.with_later:
+        backup.contents, backup.later = await add_later_files(connection, backup.contents, [snapshot], begun.key)
+    return backup
 
 
 async def _look_back(

@@ -36,7 +36,7 @@ from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
-from capsa.api.snapshots.flawed_files import note_flawed
+from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
@@ -192,7 +192,7 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
     if not order.dry_run:
         root, findings = connection.home.root, sources.findings
         has_history = any(one.key == rule.key for one in settings_or_defaults(root).scheduled)  # which has its failures
-        note_flawed(root, rule.key, done.changing, findings.failed if findings and not has_history else ())
+        note_file_warnings(root, rule.key, done.changing, findings.failed if findings and not has_history else ())
     return done
 
 
@@ -235,10 +235,14 @@ class _Run:
             snapshot.away = []
         else:
             await snapshot.check_not_emptied()
+        if rule.watch and not order.dry_run:
+            await snapshot.checkpoint()
         await self._store(rest.tree.size if rest else None)
         if not order.may_snapshot:  # a restore adds the files that this run stored to the last snapshot
             if snapshot.before and snapshot.is_needed_at_once(await snapshot.compare()):
                 await self._forget_interims(snapshot, await snapshot.make(owns=True))
+            else:
+                await snapshot.checkpoint()
             return done
         try:
             await self._finish(snapshot)

@@ -21,6 +21,7 @@ from capsa.client.files.disk_paths import status_of
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.mounts import CACHE_TAG, Mounts
 from capsa.client.puts.walk import Skipped, shown, walk
+from capsa.client.snapshots.checkpoints import read_checkpoint, write_checkpoint
 from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import count_changes, newest_first
@@ -58,6 +59,8 @@ class RunSnapshot:
         self.before = before
         """The last snapshot of the folder by this computer, or by one that it replaces."""
         self._lamport = 0
+        self._last_change = 0
+        """The Lamport time of the folder's newest entry."""
         self.away: list[str] = []
         """The keys of the disks in the folder that are not mounted, and keep their files."""
         self.is_overtaken = False
@@ -140,6 +143,13 @@ class RunSnapshot:
             made = await service.make(self.key, run=self.record(owns=owns), shown=self._shown)
         return await check_snapshot(self._connection, Snapshot.of(made))
 
+    async def checkpoint(self) -> None:
+        """Write the folder's first checkpoint or, after `compare`, another if anything was stored since the last."""
+        connection = self._connection
+        last = await read_checkpoint(await connection.contents(), connection.home.node, self.key)
+        if last is None or last < self._last_change:
+            await write_checkpoint(connection.files().recorder, self.key)
+
     async def repeat(self) -> Snapshot | None:
         """Make the snapshot of a run that finds all as the one before did; None if that one cannot be built on."""
         if (before := self.before) is None or before.run is None:
@@ -187,6 +197,7 @@ class RunSnapshot:
 
     def _shown(self, view: KeyView) -> Sequence[VersionEntry]:
         """Return what the run read under a key, even if another command or computer has stored a version since."""
+        self._last_change = max(self._last_change, view.lamport)
         entries = [one for one in current_of(view) if self._shows(one)]
         for place, entry in enumerate(entries):
             versions = view.metadata if entry.is_folder_metadata else view.versions

@@ -21,7 +21,7 @@ from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
-from capsa.api.snapshots.flawed_files import check_flawed
+from capsa.api.snapshots.file_warnings import check_file_warnings
 from capsa.api.snapshots.late import check_late_backups
 from capsa.api.snapshots.restores import check_restores
 from capsa.client.catalog.cache import CatalogCache
@@ -140,7 +140,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     check = partial(check_backups, home, keys, now, serving=status.serving)
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
-    findings += check_late_backups(home.root) + check_restores(home.root) + check_flawed(home.root)
+    findings += check_late_backups(home.root) + check_restores(home.root) + check_file_warnings(home.root)
     findings += check_drills(drills := read_drills(home.root))
     findings += watch.findings() if (watch := read_watch(home.root)) else []
     peers = await ask_peers(link) if status.suspect or status.gone else ()

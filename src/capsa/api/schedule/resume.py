@@ -137,7 +137,8 @@ async def restore_backup(
                 count(0, result.is_counted)
 
     await visits.spool_beside(real)
-    note_begun(connection.home.root, record)
+    with suppress(CapsaError):  # if the data directory is full: no backup reads this folder before it is complete
+        note_begun(connection.home.root, record)
     await visits.write(contents, key, write_round)
     note_finished(connection.home.root, record)  # the backup stays paused while files are missing
     notes = [f"Not restored: {what}, of {_listed(keys, len(keys))}." for what, keys in lacking.items()]
@@ -163,6 +164,8 @@ async def _plan_restore(
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
+    if backup.snapshots and (run := (snapshot or backup.snapshots[0]).run):
+        done = replace(done, unread=run.unread, changing=run.changing)
     is_fallback = snapshot is not None and snapshot is not backup.snapshots[0]
     return (backup, record, contents, done), Choice.FALLBACK if is_fallback else Choice.NEWEST
 
@@ -204,7 +207,7 @@ async def resume_backup(
         for one in files
         if not status_of(local(one))
     ]
-    if later.readable and (snapshot or anyway):
+    if later.readable and (snapshot or anyway or _has_watch_runs(backup)):
         await make_snapshot(connection, key, INTERRUPTED)
         notes.append(
             f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} outside the last whole backup."
@@ -275,9 +278,15 @@ def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
 
 async def _contents(connection: HomeConnection, backup: FoundBackup, snapshot: StoredSnapshot | None) -> Contents:
     """Return what a snapshot shows; without one, the folder as it was last stored."""
-    if snapshot is None and backup.folder.watch and (last := backup.snapshots[:1]) and last[0].run:
-        return (await add_later_files(connection, open_snapshot(connection.link, last[0]), last))[0]
+    if snapshot is None and _has_watch_runs(backup):
+        last = backup.snapshots[0]
+        return (await add_later_files(connection, open_snapshot(connection.link, last), [last]))[0]
     return open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
+
+
+def _has_watch_runs(backup: FoundBackup) -> bool:
+    """Whether later runs may have added files to the last snapshot."""
+    return backup.folder.watch and any(one.run for one in backup.snapshots[:1])
 
 
 async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[StoredSnapshot | None, Later]:
@@ -291,7 +300,13 @@ async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[Stor
     snapshot = next((one for one in backup.snapshots if one.id in begun), None)
     snapshot = snapshot or await last_whole(connection, backup.snapshots)
     before = open_snapshot(connection.link, snapshot) if snapshot else None
-    later = await find_later(connection, backup.shown.key, before, await connection.contents())
+    key, catalog = backup.shown.key, await connection.contents()
+    if _has_watch_runs(backup):
+        finished = await _contents(connection, backup, None)
+        if finished.made and not (await find_later(connection, key, before, finished)).lost:
+            snapshot, before = None, finished
+        return snapshot, await find_later(connection, key, before, catalog)
+    later = await find_later(connection, key, before, catalog)
     is_finished = (backup.folder.watch or not backup.record.written) and not later.lost
     return None if is_finished and (later.readable or later.removed) else snapshot, later
 
@@ -306,11 +321,12 @@ def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: L
         yield from describe_flaws(run.unread, run.changing)
     if snapshot is None:
         yield (
-            f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. Files that were"
-            f" deleted since may be back; if {computer} was lost during a backup, only a part is of that one."
+            f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. If {computer} ran"
+            " capsa 0.3.0 or older, deleted files may be back, and only a part may be of its last backup."
         )
-        return
-    if snapshot is not backup.snapshots[0]:
+        if not _has_watch_runs(backup):
+            return
+    elif snapshot is not backup.snapshots[0]:
         used = show_moment(snapshot.created)
         yield f"The backup of {newest} could not be read in full when the restore began; that of {used} is used."
     if later.readable:

@@ -16,13 +16,13 @@ from typing import Final
 import msgspec
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.places import without_links
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.errors import CapsaError
 
 _PREFIX: Final = "restore-"
 
@@ -40,6 +40,8 @@ class UnfinishedRestore(Struct, frozen=True, array_like=True):
     """Whether it includes what a watched folder stored after the snapshot."""
     patterns: str = ""
     """Stands for its `include` and `exclude` patterns; empty without any."""
+    mount_point: bytes = b"/"
+    """Where the disk of the target was mounted when the restore began."""
 
     @property
     def path(self) -> Path:
@@ -53,7 +55,7 @@ class UnfinishedRestore(Struct, frozen=True, array_like=True):
 def read_unfinished(root: Path) -> list[UnfinishedRestore]:
     """Return the unfinished restores. One into another place than the original ends when its files are deleted."""
     found = HomeNotes(root).read_all(_PREFIX, UnfinishedRestore)
-    return [one for one in found if one.in_place or _has_begun(one.path)]
+    return [one for one in found if one.in_place or not os.path.ismount(one.mount_point) or _has_begun(one.path)]
 
 
 def _has_begun(path: Path) -> bool:
@@ -64,9 +66,14 @@ def _has_begun(path: Path) -> bool:
 
 
 def note_begun(root: Path, restore: UnfinishedRestore) -> None:
-    """Note a restore before it writes, in place of an earlier one of the same files to the same path."""
-    with suppress(CapsaError):  # a full data directory must not keep the owner from the files
-        HomeNotes(root).write_durably(_name_of(restore), msgspec.msgpack.encode(restore))
+    """Note a restore before it writes, in place of an earlier one of the same files to the same path.
+
+    Raises `CapsaError` if the data directory cannot be written.
+    """
+    mount_point = next(filter(os.path.ismount, (restore.path, *restore.path.parents)), "/")
+    content = msgspec.msgpack.encode(replace(restore, mount_point=os.fsencode(mount_point)))
+    if (notes := HomeNotes(root)).read(_name_of(restore)) != content:
+        notes.write_durably(_name_of(restore), content)
 
 
 def note_finished(root: Path, restore: UnfinishedRestore) -> None:

@@ -18,7 +18,8 @@ from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry, order_of
 from capsa.core.catalog.pages import Page
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR
@@ -202,8 +203,7 @@ async def read_snapshots(
         for entry in some:
             if entry.root not in blocks:
                 continue
-            root = parse_root(unseal(entry.root_key, Label.SEAL_PAGE, blocks[BlockId(entry.root)]))
-            records[entry.root] = SnapshotRecord.parse(root.inline)
+            records[entry.root] = _parse_record(entry, blocks[BlockId(entry.root)])
     found: list[StoredSnapshot] = []
     for view in views:
         known = [entry for entry in view.snapshots if entry.root in records]
@@ -222,6 +222,26 @@ async def read_snapshots(
     return sorted(
         (one for one in found if one.record.state in wanted), key=lambda one: (one.created, one.record.number)
     )
+
+
+async def read_forgotten(link: HomeLink, contents: Contents, snapshot_id: str) -> StoredSnapshot | None:
+    """Return a snapshot that was forgotten, if the bins still have its file."""
+    cursor = UnionCursor(contents.roots.values(), KeyRange.under(FOLDER + SEPARATOR))
+    files: list[VersionEntry] = []
+    while found := await contents.drive(cursor.next_entries()):
+        files += [entry for entry in found[1] if isinstance(entry, VersionEntry)]
+    # The key of its first file ends with the beginning of the id. Compaction changes the key, and keeps the time.
+    times = {entry.mtime_ns for entry in files if entry.key.endswith(snapshot_id[:BATCH_SIZE])}
+    for entry in sorted((one for one in files if one.mtime_ns in times), key=lambda one: -one.lamport):
+        with suppress(NotFoundError):
+            snapshot = StoredSnapshot(entry, _parse_record(entry, await link.fetch(BlockId(entry.root), keep=True)))
+            if snapshot.id == snapshot_id and snapshot.record.listing:
+                return snapshot
+    return None
+
+
+def _parse_record(entry: VersionEntry, block: memoryview) -> SnapshotRecord:
+    return SnapshotRecord.parse(parse_root(unseal(entry.root_key, Label.SEAL_PAGE, block)).inline)
 
 
 async def fetch_small(

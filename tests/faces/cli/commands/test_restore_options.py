@@ -57,6 +57,40 @@ def test_an_interrupted_restore_continues_with_its_snapshot_while_backups_go_on(
     assert night(ann).snapshot and [one["unread"] for one in ann.snapshots()] == [[]]
 
 
+def test_a_restore_whose_snapshot_was_forgotten_continues_from_the_bin_and_never_with_another(ann, interrupted):
+    write(ann.docs, {"new": "meanwhile"})
+    ann.backup()
+    ann("forget", interrupted[0])
+    shutil.copytree(ann.home, spare := ann.home.with_name("spare"))
+    assert ann.restore("docs", "--in-place")["snapshot"]["id"] == interrupted[0]
+    assert read(ann.docs) == AS_IT_WAS | {"new": "meanwhile"}
+    ann.home = spare
+    ann("bin", "empty", "--yes")
+    assert "cannot continue" in ann("restore", "docs", "--in-place", code=7).stderr
+
+
+def test_a_restore_that_cannot_be_recorded_goes_only_where_no_backup_reads(ann, monkeypatch):
+    ann.backup()
+    (ann.docs / "a").unlink()
+    monkeypatch.setattr("capsa.api.snapshots.notes.write_file", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    for place in (["--in-place"], ["--into", "docs"]):
+        assert "-o DIR" in ann("restore", "docs", *place, code=8).stderr
+    ann.restore("docs", "--into", "out")
+    assert (read("out"), "a" in read(ann.docs)) == (AS_IT_WAS, False)
+
+
+def test_a_restore_stays_unfinished_while_its_disk_is_unplugged(ann, monkeypatch):
+    ann.backup()
+    mounted = {"/", usb := str(ann.folder / "usb")}
+    monkeypatch.setattr(os.path, "ismount", lambda path: os.fsdecode(path) in mounted)
+    monkeypatch.setattr(target_file, "write_at", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    ann("restore", "docs", "-o", "usb", code=8)
+    shutil.rmtree("usb/docs")
+    assert "The restore" not in reasons(ann)
+    mounted.remove(usb)
+    assert "The restore" in reasons(ann)
+
+
 def test_a_dismissed_restore_protects_nothing(ann, interrupted):
     ann("restore", "docs", "--dismiss")
     ann("restore", "docs", "--dismiss", code=3)

@@ -17,6 +17,7 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
@@ -44,7 +45,7 @@ def add_options(parser: ArgumentParser) -> None:
     add_keys(parser)
 
 
-async def main(options: Namespace, screen: Screen) -> None:
+async def main(options: Namespace, screen: Screen) -> Exit:
     """List the backups, or restore, resume or dismiss one."""
     resumes = options.restore or options.anyway or options.folder is not None
     if options.key is None and (resumes or options.dismiss):
@@ -62,10 +63,12 @@ async def main(options: Namespace, screen: Screen) -> None:
             screen.document({"key": options.key, "dismissed": True})
             screen.say(safe_line(f"{options.key} is not backed up here. Its files and snapshots stay."))
         else:
-            if options.restore:
-                await _restore(connection, options, screen)
+            restored = await _restore(connection, options, screen) if options.restore else None
             done = await resume_backup(connection, options.key, options.folder, anyway=options.anyway)
             show_resumption(connection, done, screen)
+            if restored and (restored.failed or restored.unread or restored.changing):
+                return Exit.FAILED
+    return Exit.DONE
 
 
 def backup_lines(backups: Backups) -> list[str]:
@@ -76,7 +79,7 @@ def backup_lines(backups: Backups) -> list[str]:
     return [safe_line(line) for line in lines]
 
 
-async def _restore(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+async def _restore(connection: HomeConnection, options: Namespace, screen: Screen) -> Restoration:
     with Progress(screen, "restore", None, time.monotonic) as progress:
 
         def show(state: Restoration) -> None:
@@ -100,6 +103,7 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
     screen.say(safe_line(f"{done.folder}: restored {files}, {show_size(done.size)}{made}"))
     for note in done.notes:
         screen.warn(note)
+    return done
 
 
 def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:

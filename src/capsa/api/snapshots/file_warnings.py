@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from shlex import quote
 from typing import Final
@@ -13,10 +14,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.series import newest_first
 from capsa.core.files.names import lies_in
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.ids import NodeId
+from capsa.errors import CapsaError
 
-_PREFIX: Final = "flawed-"
+_PREFIX: Final = "warnings-"
 _CHANGING: Final = "changed during the last backup, so the stored content may be inconsistent."
 _FAILED: Final = "could not be stored by the last backup."
 
@@ -29,21 +34,30 @@ class _Note(Struct, frozen=True, array_like=True):
     """The files of which the owner has said that they may change."""
 
 
-def note_flawed(root: Path, key: str, changing: Iterable[str], failed: Iterable[str]) -> None:
+def note_file_warnings(root: Path, key: str, changing: Iterable[str], failed: Iterable[str]) -> None:
     """Note the marked and the failed files of a folder's last run."""
     before = next(iter(HomeNotes(root).read_all(_name_of(key), _Note)), _Note(key))
     if (note := replace(before, changing=frozenset(changing), failed=frozenset(failed))) != before:
-        _write(root, note)
+        with suppress(CapsaError):  # if the data directory is full, the run and its snapshot still name the files
+            _write(root, note)
 
 
-def acknowledge_flawed(root: Path, key: str) -> None:
+def note_marked_elsewhere(root: Path, snapshots: Iterable[StoredSnapshot], here: NodeId) -> None:
+    """Note the marked files of the folders whose last backup another computer made, given all snapshots."""
+    last = {one.prefix: one for one in reversed(newest_first(snapshots)) if one.run and one.run.owns}
+    for key, snapshot in last.items():
+        if snapshot.run and snapshot.maker != here:
+            note_file_warnings(root, key, snapshot.run.changing, ())
+
+
+def acknowledge_file_warnings(root: Path, key: str) -> None:
     """Accept the files that are noted for the backups under a key, or for all. A later failure is reported again."""
     for note in HomeNotes(root).read_all(_PREFIX, _Note):
         if not key or lies_in(note.key, key):
             _write(root, replace(note, failed=frozenset(), acknowledged=note.acknowledged | note.changing))
 
 
-def check_flawed(root: Path) -> list[Finding]:
+def check_file_warnings(root: Path) -> list[Finding]:
     """Return the findings on files that were not acknowledged. That takes no keys."""
     return [
         Finding(
@@ -59,7 +73,7 @@ def check_flawed(root: Path) -> list[Finding]:
 
 
 def _write(root: Path, note: _Note) -> None:
-    HomeNotes(root).write(_name_of(note.key), msgspec.msgpack.encode(note))
+    HomeNotes(root).write_durably(_name_of(note.key), msgspec.msgpack.encode(note))
 
 
 def _name_of(key: str) -> str:

@@ -1,0 +1,60 @@
+"""Record up to which time of the catalog the runs over a watched folder have finished.
+
+Most of these runs make no snapshot. A restore adds their files to the last snapshot, but must leave out those of a run
+that was interrupted: it may have stored a database without its journal. A checkpoint is a single note in the catalog.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from blake3 import blake3
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import make_note
+from capsa.core.catalog.view import KeyView
+from capsa.core.ids import NodeId
+
+LAMPORT_MAX: Final = 2**63 - 1
+_MARK: Final = b"done"
+
+
+async def read_checkpoint(contents: Contents, device: NodeId, folder: str) -> int | None:
+    """Return the Lamport time of a device's last checkpoint of a folder; None if it has none, as with capsa 0.3.0."""
+    async for view in contents.scan_all(prefix := _prefix_of(device, folder)):
+        with suppress(ValueError):
+            return LAMPORT_MAX - int(view.key.removeprefix(prefix), 16)
+    return None
+
+
+async def write_checkpoint(recorder: Recorder, folder: str) -> None:
+    """Record that all that this device has stored in a folder so far belongs to finished runs."""
+
+    async def add(transaction: CatalogTransaction) -> None:
+        countdown = LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint has the first key
+        key = f"{_prefix_of(recorder.owner.device, folder)}{countdown:016x}"
+        await transaction.publish([make_note(key, _MARK, b"", transaction.dot(0), transaction.lamport)])
+
+    await recorder.transact(add)
+
+
+def current_at(view: KeyView, device: NodeId, checkpoint: int) -> list[VersionEntry]:
+    """Return the version of a key and the metadata of its folder that were current at a device's checkpoint."""
+    later = (one for one in view.removals if one.lamport > checkpoint and one.dot.device == device)
+    removed_since, found = {dot for removal in later for dot in removal.removes}, list[VersionEntry]()
+    for live, removed in (
+        (view.versions if view.current else (), view.removed),
+        (view.metadata, view.removed_metadata),
+    ):
+        # Live versions come first, so that one which compaction has moved is taken at its new place.
+        candidates = (*live, *(one for one in removed if one.dot in removed_since))
+        if earlier := [one for one in candidates if one.lamport <= checkpoint]:
+            found.append(max(earlier, key=lambda one: one.lamport))
+    return found
+
+
+def _prefix_of(device: NodeId, folder: str) -> str:
+    return f".capsa-checkpoints/{blake3(device + folder.encode()).hexdigest(8)}/"
