@@ -108,6 +108,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "a restored file was removed and stored again",
         "a backup drops the local copy of a put",
         "a schedule is written by hand for a paused backup",
+        "an unreadable head follows a readable one within a second",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

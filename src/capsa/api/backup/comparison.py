@@ -38,6 +38,7 @@ from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.hash_set import HashSet
+from capsa.core.snapshots.runs import decode_texts
 from capsa.errors import CapsaError
 from capsa.runtime import Lane
 
@@ -256,9 +257,9 @@ class DiskComparison:
         """Return the rules that held in a folder, given those of the one above; None if it was excluded itself."""
         within, run = self._within(folder), self._run
         if folder == self._top and run:
-            rules = Rules.of([*map(os.fsdecode, run.exclude)])
+            rules = Rules.of(decode_texts(run.exclude))
             if run.filters:
-                rules = rules.with_listed([*map(os.fsdecode, run.filters.listed)], os.fsdecode(run.filters.top))
+                rules = rules.with_listed(decode_texts(run.filters.listed), os.fsdecode(run.filters.top))
         elif rules.exclude(within, is_folder=True):
             return None
         key = f"{folder}{SEPARATOR}{IGNORE_FILE}" if folder else IGNORE_FILE

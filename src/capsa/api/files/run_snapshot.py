@@ -36,6 +36,7 @@ from capsa.core.snapshots.runs import (
     RunRecord,
     Tally,
     covering,
+    encode_texts,
     fewest_files,
     first_few,
 )
@@ -176,9 +177,7 @@ class RunSnapshot:
         borders, listed = self._sources.borders, self._sources.exclusions.listed
         tags = [tag for tag in borders.tags if tag != CACHE_TAG]
         top, has_filters = str(absolute(self._path)), bool(listed or tags or borders.size_max is not None)
-        filters = RunFilters(
-            os.fsencode(top), (*map(os.fsencode, listed),), (*map(os.fsencode, tags),), borders.size_max
-        )
+        filters = RunFilters(os.fsencode(top), encode_texts(listed), encode_texts(tags), borders.size_max)
         fits = first_few(texts := (*patterns, *listed, *tags, top)) == texts
         return RunRecord(
             b"" if self._sources.streams else portable(self._path),
@@ -186,7 +185,7 @@ class RunSnapshot:
             owns,
             failed=len(within(findings.failed)),
             unread=covering(unread),
-            exclude=tuple(map(os.fsencode, first_few(patterns))),
+            exclude=encode_texts(first_few(patterns)),
             skipped=first_few(skipped),
             disks=first_few(sorted({*self.away, *entered})),
             whole=fits and not has_filters,

@@ -64,6 +64,16 @@ class RunRecord(Struct, frozen=True, array_like=True):
         return self.whole or self.filters is not None
 
 
+def encode_texts(texts: Iterable[str]) -> tuple[bytes, ...]:
+    """Return patterns as a `RunRecord` has them: in UTF-8, whatever the locale is."""
+    return tuple(text.encode("utf-8", "surrogateescape") for text in texts)
+
+
+def decode_texts(encoded: Iterable[bytes]) -> list[str]:
+    """Undo `encode_texts`."""
+    return [data.decode("utf-8", "surrogateescape") for data in encoded]
+
+
 def covering(keys: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
     """Return some keys of one folder, in order. If they need more space, folders stand for the deepest of them."""
     paths = {tuple(key.split("/")) for key in keys}

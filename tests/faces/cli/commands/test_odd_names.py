@@ -128,4 +128,10 @@ def test_names_do_not_depend_on_the_locale(alone: Capsa, tmp_path: Path, monkeyp
     run("get", "-r", "d", "-o", "out")
     assert content_of(tmp_path / "out" / "d") == content_of(tmp_path / "d")
     run("get", "d/k\u00e4se")
+    (tmp_path / "list").write_bytes("k\u00e4se".encode())
+    (tmp_path / "d" / "plain").touch()
+    run("backup", "d", "--as", "rest", "--exclude-file", "list", "--exclude", "\u65e5\u672c")
+    assert [line["key"] for line in alone("ls", "rest")[1]] == ["rest/plain"]
+    run("restore", "rest", "--into", "d", "--delete", "--yes")
+    assert len([*(tmp_path / "d").iterdir()]) == 3
     assert (tmp_path / "k\u00e4se").exists()
