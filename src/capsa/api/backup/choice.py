@@ -25,6 +25,7 @@ from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_entries, open_remains, open_snapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.client.snapshots.settings import read_settings_records
+from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange
@@ -143,7 +144,7 @@ async def add_later_files(
         for name, before in (await contents.look_up_all(changed)).items():
             shown = {one.dot: attributes_of(one) for one in current_of(before)}
             for entry in current_at(changed[name], snapshot.maker, checkpoint):
-                is_new = entry.dot.device == snapshot.maker and entry.lamport > run.lamport
+                is_new = writer_of(entry, changed[name].removals) == snapshot.maker and entry.lamport > run.lamport
                 if shown[entry.dot] != attributes_of(entry) if entry.dot in shown else is_new:
                     later.append(replace(entry, lamport=changed[name].lamport))
     count = sum(not one.is_folder_metadata for one in later)

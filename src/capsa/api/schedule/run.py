@@ -29,6 +29,7 @@ from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.notes import is_taken, snapshots_turn
 from capsa.api.thumbnails.update import LOCK, update_thumbnails
+from capsa.core.catalog.branches import writer_of
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule, Run, RunOrder
 from capsa.errors import (
@@ -131,7 +132,7 @@ async def _check_own(connection: HomeConnection, key: str) -> None:
     contents, looked_at, home = await connection.contents(), 0, connection.home
     own = (await connection.roster()).predecessors(home.node) | {home.node}
     async for view in contents.scan(key + SEPARATOR):
-        if view.versions[0].dot.device not in own:
+        if writer_of(view.versions[0], view.removals) not in own:
             raise UsageError(
                 f"{key}/ has files of another device of yours.",
                 f'Give this folder a key of its own in capsa.toml, or go on there with key = "{key}".',

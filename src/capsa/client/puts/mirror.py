@@ -24,6 +24,7 @@ from capsa.client.puts.journal import Origin
 from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
 from capsa.client.puts.walk import by_part, open_folder
 from capsa.core.batches import batched
+from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
@@ -233,11 +234,11 @@ class FolderMirror:
         found = set[str]()
         for some in batched(origins, LIST_MAX):
             found |= await self._files.journal.came_from(some) | await self._files.journal.restored_to(some)
-        own = {view.key for view in views if all(version.dot.device in self._own for version in view.versions)}
+        own = {view.key for view in views if all(writer_of(one, view.removals) in self._own for one in view.versions)}
         gone, retained, staying, now = [], [], {}, self._files.clock.now()
         for view, _ in missing:
             if view.key not in found:
-                if view.versions[0].dot.device in self._predecessors:
+                if self._is_inherited(view):
                     staying[view.key] = Staying.UNRESTORED
             elif view.key not in own:
                 staying[view.key] = Staying.ANOTHERS
@@ -250,7 +251,10 @@ class FolderMirror:
 
     def _placed(self, view: KeyView) -> Sequence[VersionEntry]:
         """Return the versions that count if they were here: a restore passes over those of an interrupted backup."""
-        return view.versions if view.versions[0].dot.device in self._predecessors else view.versions[:1]
+        return view.versions if self._is_inherited(view) else view.versions[:1]
+
+    def _is_inherited(self, view: KeyView) -> bool:
+        return writer_of(view.versions[0], view.removals) in self._predecessors
 
     def _may_be_renamed(self, view: KeyView) -> bool:
         return (view.versions[0].size, view.versions[0].mtime_ns) in self._unstored

@@ -6,7 +6,7 @@ follow from the entries: whoever brings the same two together, writes the same.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from blake3 import blake3
@@ -18,9 +18,11 @@ from capsa.core.catalog.entries import (
     NewerEntry,
     RemovalEntry,
     StoredEntry,
+    VersionEntry,
     encode_entry,
     order_of,
 )
+from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.ids import NodeId
@@ -122,6 +124,15 @@ def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list
                 ended = _under_new_dot(RemovalEntry(moved.key, dot, moved.lamport, (moved.dot,)))
                 added[ended.dot] = ended
     return [entry for dot, entry in added.items() if dot not in sides[0]]
+
+
+def writer_of(version: VersionEntry, removals: Sequence[RemovalEntry]) -> NodeId:
+    """Return the device that stored a version, even if `separate` gave it a new dot, given its key's removals."""
+    for hiding in (one for one in removals if not one.lamport):
+        original = replace(describe(version, b""), dot=hiding.removes[0])
+        if _under_new_dot(original).dot == version.dot:
+            return writer_of(original, removals)
+    return version.dot.device
 
 
 def _hiding(key: str, dot: Dot) -> Entry:
