@@ -419,6 +419,34 @@ def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
         assert (await net.health()).safety == "safe"
 
 
+@pytest.mark.parametrize("holder", ["is online", full("returns later")])
+def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holder):
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        ann = net.circle.host("ann")
+        net.write(note=3000)
+        await net.back_up()
+        await net.switch_off("ann")
+        image = copy_disk(net.world, ann.disk)
+        await net.switch_on("ann")
+        net.write(thesis=200_000)
+        copied = (await net.back_up(forget=LAST)).snapshot.id
+        for name in ("ann", "ben"):
+            await net.switch_off(name)
+        net.circle.change("ben", capacity=1000)
+        ann.disk = image
+        for name in ("ann", "ben") if holder == "is online" else ("ann",):
+            net.circle.start(name)
+        await asyncio.sleep(60)
+        net.write(thesis=100_000)
+        assert (await net.back_up(forget=LAST)).snapshot.lacking
+        assert copied in await net.snapshots()
+        if holder == "returns later":
+            await net.switch_on("ben")
+        await net.at("ann", forget_snapshots, SnapshotChoice(), LAST)
+        assert copied in await net.snapshots()
+
+
 # --- known damage
 
 

@@ -110,6 +110,8 @@ class Scene:
                 taking=lambda _: nullcontext(enter_result=()),
                 review=lambda: asyncio.sleep(0),
                 uncounted=lambda: asyncio.sleep(0, set()),
+                under_replicated=lambda: asyncio.sleep(0, set()),
+                count_copies_at=lambda node, part: asyncio.sleep(0),
             ),
         )
         stage = self.stage

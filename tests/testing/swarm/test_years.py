@@ -99,7 +99,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018],
+    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018, 180276],
     ids=[
         "a superseded schedule is lost",
         "a schedule was released",
@@ -110,6 +110,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "a schedule is written by hand for a paused backup",
         "an unreadable head follows a readable one within a second",
         "a deleted file has a version from a fork",
+        "a full holder has the later copies of an old disk image",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

@@ -139,6 +139,7 @@ class GradeHandlers(Component):
         uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
         released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
         unasked, missing = bool(self._search.unasked), Grade.LOST if sure else Grade.UNKNOWN
+        is_exact = not (unasked or self._search.under_way or await self._refiller.has_uncounted_copies())
 
         def describe(place: int, claim: bytes) -> Replication:
             status, receipts, hope, blocks = own[place], recorded[place], hoped[place], message.blocks[place]
@@ -147,7 +148,6 @@ class GradeHandlers(Component):
                 grade = grade_own(status, at_home=at_home, whole=whole)
                 # The unasked may have what a revoked computer stored, and holders that are off for long may return.
                 grade = min(grade, Grade.UNKNOWN) if unasked or hope.offline else grade
-                is_exact = not unasked and not self._search.under_way
                 return Replication(grade, max(0, receipts.durable - at_home), status.wanted - at_home, exact=is_exact)
             found, known = watched.get(claim, (None, 0))
             if found is None or known < blocks or claim in released:

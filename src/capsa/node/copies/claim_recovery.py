@@ -10,13 +10,15 @@ from collections.abc import AsyncIterator, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.holder_status import bits_of
 from capsa.core.copies.redundancy import Redundancy
-from capsa.core.ids import ClaimId
+from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
+from capsa.node.state.copies import HeldBlocks
 
 
 class ClaimRecovery(Component):
@@ -63,6 +65,28 @@ class ClaimRecovery(Component):
                 if any(item.claim not in released for item in part.items):
                     found.add(digest)
         return found
+
+    async def under_replicated(self) -> set[bytes]:
+        """Return the parts whose missing copies members may have: another copy of this home got the receipts."""
+        if not self._peers.members.chain.foreign:
+            return set()
+        return set(await self._on_disk(self._state.copies.under_replicated_parts))
+
+    async def count_copies_at(self, node: NodeId, part: ClaimPart) -> None:
+        """Have a member that stores a part of this home prove its blocks. Raises what keeps it from answering.
+
+        Repair cannot be left to find these copies, since it does not ask members that are full.
+        """
+        if part.home != self._config.node or not self._peers.members.chain.foreign:
+            return
+        claims = set(await self._on_disk(self._state.copies.under_replicated_claims, part.digest))
+        if not (indexes := [index for index, (_, _, item) in enumerate(part.blocks) if item.claim in claims]):
+            return
+        blocks = [part.ids[index] for index in indexes]
+        here = set(blocks) - set(await self._storage.store.missing(blocks))
+        with self._state.copies.asking() as asking:
+            held = bits_of(indexes[place] for place in await self._survey.held_by(node, blocks, here))
+            await self._survey.record(part.digest, {node: HeldBlocks(held, held, asking)})
 
     async def review(self) -> None:
         """Stop counting the claims that another copy of this home released, of the parts that are counted here."""

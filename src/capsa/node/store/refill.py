@@ -84,6 +84,13 @@ class Refiller(Component):
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         return self._config.serving and any(map(left_out.count, self._there() - self._asked))
 
+    async def has_uncounted_copies(self) -> bool:
+        """Whether this home was restored from a disk image, and some member has not shown its copies since."""
+        if not self._members.chain.foreign:
+            return False
+        left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
+        return await self.is_pending() or any(map(left_out.count, self._members.others()))
+
     async def _refill_if_due(self) -> None:
         self._worker.pause = self._timing.replicate  # should this fail
         await self._look_over()
@@ -206,8 +213,11 @@ class Refiller(Component):
             session = await self._links.session(node)
             known = set(await self._store.parts()) - await self._claim_recovery.uncounted()
             lost = set(await self._store.lost_parts())
-            async for part in fetch_parts(session, self._config.network, without=known, timeout=self._timing.ask):
-                whole &= await self._take_part(part, lost=part.digest in lost)
+            settled = known - await self._claim_recovery.under_replicated()
+            async for part in fetch_parts(session, self._config.network, without=settled, timeout=self._timing.ask):
+                if part.digest not in known:
+                    whole &= await self._take_part(part, lost=part.digest in lost)
+                await self._claim_recovery.count_copies_at(node, part)
             return whole
         except CapsaError as error:
             _log.debug("node %s could not be asked for its claims: %s", node.hex()[:8], error.message)
