@@ -23,6 +23,21 @@ def test_a_restore_is_identical_or_names_each_difference(fresh_seed, number):
     assert reached["over a changed folder: identical"] + reached["over a changed folder: named differences"] == 1
 
 
+@pytest.mark.parametrize(
+    "seed",
+    [301, 361, 446, 487],
+    ids=[
+        "a default ACL makes new folders on a long path read-only",
+        "a folder loses its last readable file",
+        "a hard link lacks what its file lacks",
+        "only the time of a folder has changed",
+    ],
+)
+@pytest.mark.full
+def test_histories_with_a_rare_coincidence_end_well(seed):
+    assert live(seed)
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("seed", range(0, 40, 2))
 def test_rsync_and_restic_agree(seed):

@@ -128,6 +128,7 @@ class Mirror:
                 ),
                 sources.unstored,
                 predecessors,
+                sources.findings.failed if sources.findings else (),
             )
             for path in sources.paths
             if is_folder(path)

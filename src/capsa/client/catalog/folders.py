@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from typing import Final
 
 from capsa.client.catalog.contents import Contents
@@ -22,13 +22,14 @@ def folders_around(keys: Iterable[str]) -> list[str]:
 
 
 async def forget_folders(
-    transaction: CatalogTransaction, removed: Collection[str], *, index: int, now: float
+    transaction: CatalogTransaction, removed: Collection[str], *, index: int, now: float, spared: Container[str] = ()
 ) -> tuple[list[RemovalEntry], list[VersionEntry]]:
     """Return entries that remove the metadata of folders which lose their last files, and the removed versions.
 
-    `index` counts the entries of the same head before them. Retained metadata stays.
+    `index` counts the entries of the same head before them. Retained metadata stays, and that of `spared` folders.
     """
-    return await forget_metadata(transaction, folders_around(removed), removed, index=index, now=now)
+    folders = [folder for folder in folders_around(removed) if folder not in spared]
+    return await forget_metadata(transaction, folders, removed, index=index, now=now)
 
 
 async def forget_metadata(

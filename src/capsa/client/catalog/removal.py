@@ -6,7 +6,7 @@ another device adds meanwhile are not named, and stay.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
 from functools import partial
 from typing import Final, TypeAlias
 
@@ -61,16 +61,22 @@ class Remover:
         self._journal = journal
 
     async def remove(
-        self, keys: Sequence[str], version: _Version = None, expected: Expected | None = None
+        self,
+        keys: Sequence[str],
+        version: _Version = None,
+        expected: Expected | None = None,
+        *,
+        spared_folders: Container[str] = (),
     ) -> AsyncIterator[Removed]:
         """Remove all versions of each key, or the one that `version` names (by key); yield the outcomes in order.
 
         A key that does not hold what is `expected` when its removal is recorded fails of a `SurpriseError`.
         A key that fails (it is empty, or a version is retained) keeps all its versions, and does not stop the rest.
+        A folder loses its metadata with its last file, unless it is one of the `spared_folders`.
         Raises errors that end the command, such as those of the node; what was yielded before is removed.
         """
         left = list(dict.fromkeys(keys))
-        run = _Run(self._recorder, self._journal, version, expected)
+        run = _Run(self._recorder, self._journal, version, expected, spared_folders)
         while left:
             outcomes = await run.step(partial(_of_keys, keys=left[:KEYS_MAX]))
             for outcome in outcomes:
@@ -149,12 +155,18 @@ class _Run:
     """The removals of one command, head by head."""
 
     def __init__(
-        self, recorder: Recorder, journal: Journal, version: _Version, expected: Expected | None = None
+        self,
+        recorder: Recorder,
+        journal: Journal,
+        version: _Version,
+        expected: Expected | None = None,
+        spared_folders: Container[str] = (),
     ) -> None:
         self._recorder = recorder
         self._journal = journal
         self._version = version
         self._expected = expected
+        self._spared_folders = spared_folders
         self._gone: dict[str, tuple[int, int]] = {}
         """For keys that need several heads: how many versions were removed so far, and their bytes."""
         self._tried: list[_Share] = []
@@ -205,7 +217,9 @@ class _Run:
                 emptied.add(view.key)
         if entries:
             now = self._recorder.clock.now()
-            removals, folders = await forget_folders(transaction, emptied, index=len(entries), now=now)
+            removals, folders = await forget_folders(
+                transaction, emptied, index=len(entries), now=now, spared=self._spared_folders
+            )
             entries += removals
             ended += [entry.claim for entry in folders]
             self._tried = fresh

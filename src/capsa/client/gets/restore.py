@@ -72,6 +72,7 @@ _KEPT_MAX: Final = 16_384
 """Links and folders that wait in memory for their turn. If there are more, they are read again."""
 _TO_BE_FETCHED: Final = (Existence.NOTHING, Existence.OTHER)
 _ENTERABLE: Final = stat.S_IRUSR | stat.S_IXUSR
+_HARD_LINK: Final = "hard link"
 
 Wanted: TypeAlias = Callable[[VersionEntry], bool]
 """Whether a version of the selection is restored."""
@@ -89,6 +90,13 @@ class Restored(Struct, frozen=True):
     seconds: float = 0.0
     error: CapsaError | None = None
     lacking: tuple[str, ...] = ()
+
+
+class _RestoredName(Struct, frozen=True):
+    """One name of a restored file, and the attributes that the file lacks under all its names."""
+
+    place: RestorePath
+    lacking: Sequence[str]
 
 
 class Comparison(Struct, frozen=True):
@@ -273,9 +281,9 @@ class Restorer:
         self._committer = FileCommitter(self._tree, workers)
         self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
         self._has_postponed = False
-        self._linked: dict[object, asyncio.Future[RestorePath | None]] = {}
-        """Of files with several names, by what these have in common: where the last one so far was restored."""
-        self._under_way: dict[str, asyncio.Future[RestorePath | None]] = {}
+        self._linked: dict[object, asyncio.Future[_RestoredName | None]] = {}
+        """Of files with several names, by what these have in common: the last one that was restored so far."""
+        self._under_way: dict[str, asyncio.Future[_RestoredName | None]] = {}
         """By paths in lower case: on a disk that ignores case, two such files would write into one part file."""
 
     async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
@@ -425,7 +433,7 @@ class Restorer:
         loop = asyncio.get_running_loop()
         began = loop.time()
         path, outfit = self._seen.path_of(place), self._outfit(version, 0)
-        done: asyncio.Future[RestorePath | None] = loop.create_future()
+        done: asyncio.Future[_RestoredName | None] = loop.create_future()
         before = None
         if outfit.attributes and outfit.attributes.extras.inode:
             file = hard_link_identity(version)
@@ -444,7 +452,7 @@ class Restorer:
                 raise
         else:
             self._order.report(Restored(version, path, not new, loop.time() - began, lacking=tuple(outfit.lacking)))
-            first = place
+            first = _RestoredName(place, [what for what in outfit.lacking if what != _HARD_LINK])
         finally:
             if not done.cancelled():
                 done.set_result(first)
@@ -459,11 +467,11 @@ class Restorer:
         outfit: Outfit,
         there: Look,
         block: memoryview | None,
-        first: RestorePath | None,
+        first: _RestoredName | None,
     ) -> bool:
         """Restore a version to its place; return whether it is new. `block` has its root, if that is there already.
 
-        It becomes a hard link of the file at `first`, if possible.
+        It becomes a hard link of the file `first`, if possible.
         """
         order, commit = self._order, self._committer.commit
         if isinstance(there, ExistingFile):
@@ -478,11 +486,14 @@ class Restorer:
         overwrite = order.renews if there is Existence.SAME else order.may_replace(version.key)
         spare = part_name(place.name, version.cap.root)
         if first is not None:
-            link = partial(self._tree.make_hard_link, first, place, spare, overwrite=overwrite, renew=order.renews)
+            link = partial(
+                self._tree.make_hard_link, first.place, place, spare, overwrite=overwrite, renew=order.renews
+            )
             if (new := await self._workers.run(Lane.DISK, link)) is not None:
                 order.progress(version.size)
+                outfit.lacking += first.lacking
                 return await commit(lambda _: new and there is not Existence.SAME)
-            outfit.lacking.append("hard link")
+            outfit.lacking.append(_HARD_LINK)
         if root is None or there is Existence.SAME:
             order.progress(version.size)
             return await commit(partial(_keep, place, spare, outfit, permissions=order.renews))

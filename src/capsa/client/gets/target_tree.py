@@ -315,6 +315,7 @@ class TargetTree:
             raise _cannot(error, path) from error
         try:
             if made:
+                _let_owner_in(descriptor)
                 self._note(folders[:-1], parent)
             else:
                 _check_spelling(parent, name, path)
@@ -412,6 +413,13 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
 def is_missing_itself(lacking: str) -> bool:
     """Whether an item of `Outfit.lacking` says that `make_special` could not make the entry."""
     return lacking.startswith("the ")
+
+
+def _let_owner_in(folder: int) -> None:
+    """Let the owner fill a new folder: a default ACL or the umask may have made it read-only."""
+    with contextlib.suppress(OSError):  # some file systems have no permission bits
+        if (mode := stat.S_IMODE(os.fstat(folder).st_mode)) & stat.S_IRWXU != stat.S_IRWXU:
+            os.fchmod(folder, mode | stat.S_IRWXU)
 
 
 def _without_content(folder: int, name: str) -> tuple[int, int, str] | None:

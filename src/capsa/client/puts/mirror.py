@@ -29,7 +29,7 @@ from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.filenames import plain
-from capsa.core.files.names import SEPARATOR
+from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.times import rfc3339
@@ -189,12 +189,14 @@ class FolderMirror:
         folder: StoredFolder,
         unstored: Collection[tuple[int, int]],
         predecessors: Collection[NodeId],
+        unread: Iterable[str] = (),
     ) -> None:
         """Compare a folder with what this device and its `predecessors` stored from it.
 
         `unstored` are sizes and times of files that could not be stored: one may have been renamed, so what is equal
-        stays.
+        stays. The folders around `unread` keys are not empty, so they keep their metadata.
         """
+        self._occupied = {folder for key in unread for folder in folders_of(key)}
         self.folder = folder
         self._files = files
         self._unstored = unstored
@@ -214,7 +216,9 @@ class FolderMirror:
     def remove(self, views: Sequence[KeyView]) -> AsyncIterator[Removed]:
         """Remove keys with all their versions, except those that hold another version now."""
         expected = {version_id(view.versions[0]) for view in views}
-        return self._files.remover.remove([view.key for view in views], expected=lambda held: held in expected)
+        return self._files.remover.remove(
+            [view.key for view in views], expected=lambda held: held in expected, spared_folders=self._occupied
+        )
 
     async def _compare(self, views: Sequence[KeyView]) -> KeyShare:
         paths = {view.key: full_key(view.versions[0]) for view in views}

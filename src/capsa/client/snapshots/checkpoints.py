@@ -18,7 +18,7 @@ from capsa.core.catalog.notes import make_note
 from capsa.core.catalog.view import KeyView
 from capsa.core.ids import NodeId
 
-LAMPORT_MAX: Final = 2**63 - 1
+_LAMPORT_MAX: Final = 2**63 - 1
 _MARK: Final = b"done"
 
 
@@ -26,7 +26,7 @@ async def read_checkpoint(contents: Contents, device: NodeId, folder: str) -> in
     """Return the Lamport time of a device's last checkpoint of a folder; None if it has none, as with capsa 0.3.0."""
     async for view in contents.scan_all(prefix := _prefix_of(device, folder)):
         with suppress(ValueError):
-            return LAMPORT_MAX - int(view.key.removeprefix(prefix), 16)
+            return _LAMPORT_MAX - int(view.key.removeprefix(prefix), 16)
     return None
 
 
@@ -34,7 +34,7 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
     """Record that all that this device has stored in a folder so far belongs to finished runs."""
 
     async def add(transaction: CatalogTransaction) -> None:
-        countdown = LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint has the first key
+        countdown = _LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint has the first key
         key = f"{_prefix_of(recorder.owner.device, folder)}{countdown:016x}"
         await transaction.publish([make_note(key, _MARK, b"", transaction.dot(0), transaction.lamport)])
 

@@ -49,12 +49,19 @@ async def count_changes(before: Contents, now: Contents, folder: str, shown: Sho
             continue
         if content_of(old) != content_of(new):
             tally.add(new.key, "changed")
-        elif attributes_of(old) != attributes_of(new) or (old.root_key != new.root_key and not new.is_folder_metadata):
+        elif _is_touched(old, new):
             tally.touched += 1
         await pass_old(is_gone=False)
     while old is not None:
         await pass_old(is_gone=True)
     return tally
+
+
+def _is_touched(old: VersionEntry, new: VersionEntry) -> bool:
+    """Whether a restore would give the same content another time, other permissions or other attributes."""
+    if attributes_of(old) != attributes_of(new) or old.mtime_ns != new.mtime_ns:
+        return True
+    return old.root_key != new.root_key and not new.is_folder_metadata
 
 
 def _place(version: VersionEntry) -> tuple[str, bool]:

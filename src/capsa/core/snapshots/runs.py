@@ -97,8 +97,8 @@ def first_few(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str
 class Tally(Struct):
     """How a folder differs from its last snapshot, which showed so many `files`.
 
-    `touched` ones have the same content, but other attributes or, if they are files, another time. So many versions are
-    current in the catalog, but `unshown` by the next snapshot.
+    `touched` ones have the same content, but other attributes or another time. So many versions are current in the
+    catalog, but `unshown` by the next snapshot.
     """
 
     files: int = 0
