@@ -25,7 +25,8 @@ def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tm
         network.join("ben", old, host="ann")
         card = network.ask("ben", "card")["card"]
         network.ask("desktop", "recover", card, "--phrase-file", tmp_path / "phrase", "--name", "desktop")
-        (tmp_path / "desktop" / "capsa.toml").write_text(f"[[keep]]\nfolder = '{tmp_path / 'letters'}'\n")
+        watched = f"[[keep]]\nfolder = '{tmp_path / 'letters'}'\nwatch = true\n"  # so that it writes checkpoints
+        (tmp_path / "desktop" / "capsa.toml").write_text(watched)
         network.up("desktop")
         until(partial(network.has, "ann", "letters/one"), "the desktop's backup")
         network.ask("ann", "get", "-r", ".", "-o", tmp_path / "all")

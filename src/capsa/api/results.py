@@ -287,6 +287,13 @@ class Restoration(Struct, frozen=True):
     """The files and folders that the backup could not read: they are older than the rest, or missing."""
     changing: tuple[str, ...] = ()
     """The files that changed while the backup read them: their content may be inconsistent."""
+    outdated: bool = False
+    """Whether a newer backup was passed over, since it could not be read in full."""
+
+    @property
+    def complete(self) -> bool:
+        """Whether all names and contents are back as they were at the time of the newest backup."""
+        return not (self.failed or self.unread or self.changing or self.outdated)
 
 
 class Resumption(Struct, frozen=True):

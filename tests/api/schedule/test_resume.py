@@ -23,8 +23,9 @@ from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.file_warnings import check_file_warnings
+from capsa.api.snapshots.file_warnings import acknowledge_file_warnings, check_file_warnings, note_file_warnings
 from capsa.client.link import HomeLink
+from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.ids import format_id
@@ -34,6 +35,7 @@ from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.faces.cli.demo import processes
 from capsa.node.blocks.fetcher import Fetcher
+from tests.faces.cli.commands.backing import deny, on_opening
 from tests.faces.cli.commands.test_backup_changes import keep_changing
 
 pytestmark = pytest.mark.full
@@ -329,6 +331,43 @@ async def test_nothing_of_an_interrupted_run_over_a_watched_folder_is_restored(h
     assert tree(new.documents) == tree(laptop.user / "out/documents") == finished
 
 
+async def test_a_restore_that_passes_over_a_finished_run_of_a_watched_folder_is_no_success(house):
+    laptop = await house.first(OFTEN + "watch = true")
+    laptop.write(letter=b"Monday")
+    await laptop.next_run()
+    monday = tree(laptop.documents)
+    async with laptop.client() as client:
+        await client.write("documents/letter", b"Tuesday", new_version=True)
+        await client.write("documents/film", os.urandom(200_000), copies=0)
+    async with laptop.connected() as connection:
+        await write_checkpoint(connection.files().recorder, "documents")
+    new = await house.next("new", "laptop")
+    words = ("resume", "documents", "--restore")
+    outcome = await asyncio.to_thread(processes.run, new.root, *words, environment={"HOME": str(new.user)})
+    assert (outcome.code, outcome.documents[0]["outdated"], tree(new.documents)) == (1, True, monday)
+    assert "cannot all be read" in outcome.stderr and read_settings(new.root).keep
+
+
+async def test_files_that_failed_on_another_computer_are_named_beside_this_computers_own(house, monkeypatch):
+    laptop = await house.first("")
+    laptop.write(letter=b"Monday", diary=b"Monday")
+    with monkeypatch.context() as patch:
+        on_opening(patch, "diary", deny)
+        async with laptop.client() as client:
+            assert (await client.backup(laptop.documents, "documents")).failed
+    desktop = await house.next("desktop")
+    note_file_warnings(desktop.root, "documents", (), ["documents/own"])
+
+    async def named():
+        async with desktop.client() as client:
+            await client.backups()
+        return sorted(one.message.split()[0] for one in check_file_warnings(desktop.root))
+
+    assert await named() == ["documents/diary", "documents/own"]
+    acknowledge_file_warnings(desktop.root, "documents")
+    assert await named() == []
+
+
 async def test_a_replacement_knows_the_marked_files_and_its_restore_is_no_success(house, monkeypatch):
     laptop = await house.first(OFTEN)
     laptop.write(database=b"Monday")
@@ -441,7 +480,7 @@ async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_wh
         assert (newest.restored, newest.failed, newest.readable) == (2, 1, (await client.snapshots())[0])
         done = await client.restore_backup("documents")
     assert tree(new.documents) == monday
-    assert not done.failed and "is used" in done.notes[0]
+    assert not done.failed and not done.complete and "is used" in done.notes[0]
 
 
 async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monkeypatch):

@@ -327,6 +327,26 @@ def walk_the_backups(walk: Walk, out: Path) -> None:
     walk("ann", "restore", *back, "--yes", "--no-backup", "--wait")
     assert letter.read_text() == "dear Ben"
     assert {path.name for path in letter.parent.iterdir()} == {"dump", "letter", "letter.tmp"}
+    walk("ann", "restore", "papers", "--into", str(out / "some"), "--include", "*", "--exclude", "dump")
+    assert [path.name for path in (out / "some").iterdir()] == ["letter"]
+    letter.write_text("spoilt again")
+    walk("ann", "restore", "papers", "--in-place", "--overwrite-all", "--yes", "--no-backup")
+    assert letter.read_text() == "dear Ben"
+    walk("ann", "restore", "papers", "--dismiss", code=3)
+    walk_the_options_of_restic(walk)
+
+
+def walk_the_options_of_restic(walk: Walk) -> None:
+    """Files are left out in three ways, an earlier state is imported, and a command's output is backed up."""
+    shelf = str(Path(walk.write("shelf/book", "a book")).parent)
+    for name, content in (("dust.log", ""), ("box/.nobackup", ""), ("box/toy", ""), ("atlas", "large" * 1000)):
+        walk.write(f"shelf/{name}", content)
+    filters = ("--exclude-file", walk.write("excludes", "*.log"), "--exclude-if-present", ".nobackup")
+    done = walk("ann", "backup", shelf, *filters, "--exclude-larger-than", "1kB", "--reread", "--verbose")[-2]
+    assert done["backup"]["changes"] == {"shelf/book": "new", "shelf/box/.nobackup": "new"}
+    imported = walk("ann", "backup", shelf, "--as", "shelf", "--time", "2020-06-15 12:00")[-1]["snapshot"]
+    assert imported["time"].startswith("2020-06-1")
+    assert walk("ann", "backup", "--as", "dump.sql", "--stdin-from", "echo rows")[-1]["snapshot"]["bytes"] == 5
 
 
 def walk_the_schedules(walk: Walk, opened: tuple[str, ...]) -> None:

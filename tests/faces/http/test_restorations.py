@@ -16,7 +16,7 @@ class Home:
     """Has paused folders; each restore waits half way until it may go on."""
 
     def __init__(self, **failures: Exception) -> None:
-        self.failures, self.restored = failures, []
+        self.failures, self.restored, self.flaws = failures, [], {}
         self.half_way, self.go_on, self.resumed = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     async def backups(self):
@@ -31,7 +31,7 @@ class Home:
             await asyncio.Event().wait()
         self.half_way.set()
         await self.go_on.wait()
-        return Restoration(key, "/here", None, files=2, notes=("Restored.",))
+        return Restoration(key, "/here", None, files=2, notes=("Restored.",), **self.flaws)
 
     async def resume_backup(self, key, folder):
         if key in self.failures:
@@ -85,6 +85,19 @@ async def test_a_folder_that_fails_holds_up_no_other_and_can_be_tried_again(erro
     await restorations.begin("letters")
     await home.resumed.wait()
     assert (restorations.jobs["letters"].state, restorations.jobs["letters"].problem) == ("done", "")
+    running.cancel()
+
+
+@pytest.mark.parametrize("flaws", [{"unread": ("photos/a",)}, {"changing": ("photos/a",)}, {"outdated": True}])
+async def test_a_folder_that_is_not_back_exactly_is_resumed_and_not_reported_as_done(flaws) -> None:
+    restorations = Restorations(home := Home())
+    running = asyncio.create_task(restorations.run())
+    home.flaws = flaws
+    home.go_on.set()
+    await restorations.begin("photos")
+    await home.resumed.wait()
+    job = restorations.jobs["photos"]
+    assert (job.state, job.notes) == ("failed", ("Restored.", "Resumed.")) and "out of date" in job.problem
     running.cancel()
 
 

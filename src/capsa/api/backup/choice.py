@@ -20,7 +20,7 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.gets.restore import selected
-from capsa.client.snapshots.checkpoints import LAMPORT_MAX, current_at, read_checkpoint
+from capsa.client.snapshots.checkpoints import current_at, read_checkpoint
 from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_entries, open_remains, open_snapshot
 from capsa.client.snapshots.series import newest_first
@@ -53,8 +53,18 @@ class ChosenBackup(Struct):
     """One that was passed over: it lacks the key, or is an `UnreadableSnapshot`."""
     later: int = 0
     """How many files a watched folder stored after the snapshot."""
+    checkpoint: int = 0
+    """The Lamport time up to which these later files are included."""
     is_truncated: bool = False
     """Whether a part of the snapshot's list of files is lost."""
+
+    async def add_later_files(self, connection: HomeConnection, key: str, checkpoint: int) -> None:
+        """Include the files under a key that a watched folder stored between the snapshot and a checkpoint."""
+        assert self.snapshot is not None
+        later = await find_later_files(connection, self.contents, self.snapshot, key, checkpoint)
+        if later:
+            self.contents = open_entries(connection.link, later, self.contents)
+            self.later, self.checkpoint = sum(not one.is_folder_metadata for one in later), checkpoint
 
     @property
     def damage(self) -> str:
@@ -94,7 +104,7 @@ async def choose_backup(
         chosen = ChosenBackup(snapshot, open_snapshot(connection.link, snapshot), ranked[place + 1 :])
         try:
             if not place:
-                chosen.contents, chosen.later = await add_later_files(connection, chosen.contents, [snapshot], key)
+                await chosen.add_later_files(connection, key, await find_checkpoint(connection, snapshot))
             if not await _has(chosen.contents, key):
                 continue
         except UnreachableError as error:
@@ -123,32 +133,47 @@ def _is_after(unreadable: StoredSnapshot, other: StoredSnapshot) -> bool:
     return (unreadable.created, unreadable.entry.lamport) > (other.created, other.run.lamport if other.run else 0)
 
 
-async def add_later_files(
-    connection: HomeConnection, contents: Contents, snapshots: Sequence[StoredSnapshot], key: str = ""
-) -> tuple[Contents, int]:
-    """Return the contents of snapshots with the files under a key that watched folders stored since, and their number.
-
-    Most runs of such a folder end with a checkpoint; one that finds a file gone makes an interim snapshot.
-    """
-    later, catalog = list[VersionEntry](), await connection.contents()
+async def with_later_files(
+    connection: HomeConnection, contents: Contents, snapshots: Sequence[StoredSnapshot]
+) -> Contents:
+    """Return the contents of snapshots with the files that finished runs of watched folders have stored since."""
+    later: list[VersionEntry] = []
     for snapshot in snapshots:
-        if not (run := snapshot.run) or not run.owns:
-            continue
-        checkpoint = await read_checkpoint(catalog, snapshot.maker, snapshot.prefix)
-        if checkpoint is None:  # capsa 0.3.0 writes none, so all that it has stored counts
-            checkpoint = LAMPORT_MAX if await _is_watched(connection, snapshot) else 0
-        if checkpoint <= run.lamport:
-            continue
-        views = catalog.scan_folder(key if key and not is_deep(key) else snapshot.prefix)
-        changed = {view.key: view async for view in views if view.lamport > run.lamport}
-        for name, before in (await contents.look_up_all(changed)).items():
-            shown = {one.dot: attributes_of(one) for one in current_of(before)}
-            for entry in current_at(changed[name], snapshot.maker, checkpoint):
-                is_new = writer_of(entry, changed[name].removals) == snapshot.maker and entry.lamport > run.lamport
-                if shown[entry.dot] != attributes_of(entry) if entry.dot in shown else is_new:
-                    later.append(replace(entry, lamport=changed[name].lamport))
-    count = sum(not one.is_folder_metadata for one in later)
-    return open_entries(connection.link, later, contents) if later else contents, count
+        checkpoint = await find_checkpoint(connection, snapshot)
+        later += await find_later_files(connection, contents, snapshot, snapshot.prefix, checkpoint)
+    return open_entries(connection.link, later, contents) if later else contents
+
+
+async def find_checkpoint(connection: HomeConnection, snapshot: StoredSnapshot) -> int:
+    """Return the Lamport time up to which the runs over a snapshot's folder have finished; 0 if it is not watched.
+
+    Most runs of a watched folder end with a checkpoint; one that finds a file gone makes an interim snapshot.
+    """
+    if not (snapshot.run and snapshot.run.owns):
+        return 0
+    catalog = await connection.contents()
+    checkpoint = await read_checkpoint(catalog, snapshot.maker, snapshot.prefix)
+    if checkpoint is None:  # capsa 0.3.0 writes none, so all that it has stored counts
+        return catalog.lamport if await _is_watched(connection, snapshot) else 0
+    return checkpoint
+
+
+async def find_later_files(
+    connection: HomeConnection, contents: Contents, snapshot: StoredSnapshot, key: str, checkpoint: int
+) -> list[VersionEntry]:
+    """Return the versions under a key that were current at a checkpoint, and that the snapshot's `contents` lack."""
+    if not (run := snapshot.run) or checkpoint <= run.lamport:
+        return []
+    views = (await connection.contents()).scan_folder(key if key and not is_deep(key) else snapshot.prefix)
+    changed = {view.key: view async for view in views if view.lamport > run.lamport}
+    later: list[VersionEntry] = []
+    for name, before in (await contents.look_up_all(changed)).items():
+        shown = {one.dot: attributes_of(one) for one in current_of(before)}
+        for entry in current_at(changed[name], snapshot.maker, checkpoint):
+            is_new = writer_of(entry, changed[name].removals) == snapshot.maker and entry.lamport > run.lamport
+            if shown[entry.dot] != attributes_of(entry) if entry.dot in shown else is_new:
+                later.append(replace(entry, lamport=changed[name].lamport))
+    return later
 
 
 async def _is_watched(connection: HomeConnection, snapshot: StoredSnapshot) -> bool:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.backup.comparison import DiskComparison
-from capsa.api.backup.restore_places import find_key
+from capsa.api.backup.restore_places import find_key, folder_of
 from capsa.api.backup.restore_plan import RestoreArguments, RestorePlan, RestoreSummary, plan_restore
 from capsa.api.backup.restore_tally import Report, RestoreTally
 from capsa.api.backup.visits import (
@@ -108,7 +108,7 @@ async def restore_folder(
             await writer.compare(opened, confirm)
             if options.get("dry_run"):
                 return plan.summary
-            _note_begun(root, plan)
+            await _note_begun(connection, plan)
             if plan.record.in_place:
                 await writer.make_folders_above()
             await writer.make_way(opened)
@@ -140,12 +140,15 @@ def _lock_names(root: Path, plan: RestorePlan) -> list[str]:
     return [*map(lock_of, sorted(folders))]
 
 
-def _note_begun(root: Path, plan: RestorePlan) -> None:
+async def _note_begun(connection: HomeConnection, plan: RestorePlan) -> None:
     """Note the restore. If that fails, it may only go where no backup would take missing files for deleted."""
+    root = connection.home.root
     try:
         note_begun(root, plan.record)
     except CapsaError as error:
-        if plan.record.in_place or find_place(root, plan.path):
+        backups = [(one.prefix, folder_of(one)) for one in await find_snapshots(connection)]
+        contains_backup = any(folder and plan.record.affects(key, str(folder)) for key, folder in backups)
+        if plan.record.in_place or find_place(root, plan.path) or contains_backup:
             error.hint = "Nothing was restored. Free some space there, or restore to another place with -o DIR."
             raise
 

@@ -10,7 +10,7 @@ from typing import TypedDict
 
 from msgspec import Struct
 
-from capsa.api.backup.choice import ChosenBackup, add_later_files, choose_backup, find_unasked
+from capsa.api.backup.choice import ChosenBackup, choose_backup, find_unasked
 from capsa.api.backup.restore_filter import RestoreFilter
 from capsa.api.backup.restore_places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.home.connection import HomeConnection
@@ -191,8 +191,8 @@ async def plan_restore(
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
     done.unasked = await find_unasked(connection, snapshot) if snapshot and at is None else ()
     _describe(backup, chosen, done)
-    with_later, snapshot_id = backup.later > 0, snapshot.id if snapshot else ""
-    record = UnfinishedRestore(key, os.fsencode(_real(path)), snapshot_id, in_place, with_later, chosen.name)
+    snapshot_id = snapshot.id if snapshot else ""
+    record = UnfinishedRestore(key, os.fsencode(_real(path)), snapshot_id, in_place, backup.checkpoint, chosen.name)
     return RestorePlan(backup, path, chosen, done, record)
 
 
@@ -206,8 +206,7 @@ async def _backup_of(
         return None
     backup = ChosenBackup(snapshot, open_snapshot(link, snapshot), [one for one in ranked if one != snapshot])
     backup.newer = next((one for one in ranked[:1] if one != snapshot), None)
-    if begun.with_later:
-        backup.contents, backup.later = await add_later_files(connection, backup.contents, [snapshot], begun.key)
+    await backup.add_later_files(connection, begun.key, begun.checkpoint)
     return backup
 
 

@@ -46,7 +46,7 @@ async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule,
         return sources
     keys, snapshots = HashSet(), {one.id: one for one in await find_snapshots(connection)}
     for restore in restores:
-        snapshot = None if restore.with_later else snapshots.get(restore.snapshot)
+        snapshot = None if restore.checkpoint else snapshots.get(restore.snapshot)
         contents = open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
         with unless_unreadable():
             async for version in selected(contents, Selection(restore.key)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from capsa.api.backup.choice import add_later_files, rank_backups
+from capsa.api.backup.choice import rank_backups, with_later_files
 from capsa.api.home.connection import HomeConnection
 from capsa.api.mount.stats import Scope
 from capsa.api.view.tree import Tree
@@ -52,7 +52,7 @@ class Shelf:
         if (tree := self._open.get(name)) is None:
             contents = await open_snapshots(self._connection.link, self._shown[name], self._connection.catalog.pages)
             if name == LATEST:
-                contents, _ = await add_later_files(self._connection, contents, self._shown[name])
+                contents = await with_later_files(self._connection, contents, self._shown[name])
             tree = Tree(contents)
             if len(self._open) >= _OPEN_MAX:
                 del self._open[next(iter(self._open))]

@@ -25,7 +25,7 @@ from capsa.api.schedule.status import (
     read_records,
     settings_record,
 )
-from capsa.api.snapshots.file_warnings import note_marked_elsewhere
+from capsa.api.snapshots.file_warnings import note_warnings_elsewhere
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
@@ -112,7 +112,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     settled = {mark for record in records.values() for mark in record.settled}
     records[home.node] = settings_record(home.root, home.node, settings_or_defaults(home.root), now)
     await find_late_backups(connection, snapshots := await find_snapshots(connection))
-    note_marked_elsewhere(home.root, snapshots, home.node)
+    note_warnings_elsewhere(home.root, snapshots, home.node)
     snapshots = [one for one in snapshots if one.name in ("", PINNED) and not one.imported and is_sound(one.prefix)]
     lost = await find_recorded(contents, roster.revoked_devices(home.owner) - records.keys())
     records |= {device: _guessed(device, snapshots) for device in devices - records.keys()}

@@ -13,12 +13,12 @@ from pathlib import Path
 from shlex import quote
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.backup.choice import (
     NAMED_MAX,
     Later,
-    add_later_files,
     describe_flaws,
     describe_readable,
     describe_unasked,
@@ -27,6 +27,7 @@ from capsa.api.backup.choice import (
     find_unasked,
     last_whole,
     rank_backups,
+    with_later_files,
 )
 from capsa.api.backup.restore_tally import UNREADABLE
 from capsa.api.backup.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
@@ -78,6 +79,18 @@ INTERRUPTED: Final = "interrupted"
 """The name of the snapshot that keeps what was stored after the last whole backup: no rule forgets it."""
 _COARSE_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
+
+
+class _WholeBackup(Struct, frozen=True):
+    """The newest state of a paused folder that can be read in full."""
+
+    snapshot: StoredSnapshot | None
+    """None if that is the folder as it was last stored."""
+    contents: Contents
+    later: Later
+    """What was stored after the last snapshot or checkpoint that counts."""
+    is_outdated: bool = False
+    """Whether a later run has finished, and cannot be read in full."""
 
 
 async def restore_backup(
@@ -153,17 +166,17 @@ async def _plan_restore(
     """Return the files of a paused folder that are to be restored, and their totals."""
     backup = (await _find(connection, key, "paused"))[0]
     key, place = backup.shown.key, _place(backup, folder)
-    snapshot, later = await _choose(connection, backup)
-    contents = await _contents(connection, backup, snapshot)
+    whole = await _choose(connection, backup)
+    snapshot, contents = whole.snapshot, whole.contents
     record = UnfinishedRestore(key, os.fsencode(without_links(place)), snapshot.id if snapshot else "", in_place=True)
     done = Restoration(key, str(place), moment_if(snapshot.created if snapshot else 0))
     files = size = 0
     async for version in selected(contents, Selection(key)):
         files, size = files + (not version.is_folder_metadata), size + version.size
-    notes = list(_choice_notes(backup, snapshot, later))
+    notes = list(_choice_notes(backup, whole))
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
-    done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
+    done = replace(done, files_total=files, size_total=size, notes=tuple(notes), outdated=whole.is_outdated)
     if backup.snapshots and (run := (snapshot or backup.snapshots[0]).run):
         done = replace(done, unread=run.unread, changing=run.changing)
     is_fallback = snapshot is not None and snapshot is not backup.snapshots[0]
@@ -182,17 +195,17 @@ async def resume_backup(
     found = await _find(connection, key, "paused")
     backup, root = found[0], connection.home.root
     key, place = backup.shown.key, _place(backup, folder)
-    snapshot, later = await _choose(connection, backup)
+    whole = await _choose(connection, backup)
+    snapshot, later = whole.snapshot, whole.later
     if backup.folder.is_output:
         raise RefusedError(f"{backup.shown.sentence}.", "Commands are not stored in the network.")
-    whole = await _contents(connection, backup, snapshot)
     if not anyway:
         awaited = [gap for gap in connection.link.gaps.since(mark) if gap.revoked]
         if not awaited and (device := NodeId(backup.record.device)) in (await connection.contents()).awaited:
             awaited = [Gap(device, backup.shown.computer, revoked=True)]  # readers skip its newest list without a word
         if awaited:
             raise incomplete(awaited, f"{key} is not resumed")
-        await _check_restored(connection, whole, key, place, () if snapshot else later.lost)
+        await _check_restored(connection, whole.contents, key, place, () if snapshot else later.lost)
     # The lines of an exclude file are stored with each snapshot, and a thief may have named a file with secrets.
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
     files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
@@ -276,43 +289,38 @@ def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
     return place
 
 
-async def _contents(connection: HomeConnection, backup: FoundBackup, snapshot: StoredSnapshot | None) -> Contents:
-    """Return what a snapshot shows; without one, the folder as it was last stored."""
-    if snapshot is None and _has_watch_runs(backup):
-        last = backup.snapshots[0]
-        return (await add_later_files(connection, open_snapshot(connection.link, last), [last]))[0]
-    return open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
-
-
 def _has_watch_runs(backup: FoundBackup) -> bool:
     """Whether later runs may have added files to the last snapshot."""
     return backup.folder.watch and any(one.run for one in backup.snapshots[:1])
 
 
-async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[StoredSnapshot | None, Later]:
-    """Return the snapshot to restore, None for what is stored now; and what came after the last whole one.
+async def _choose(connection: HomeConnection, backup: FoundBackup) -> _WholeBackup:
+    """Return what is to be restored.
 
     Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
     """
-    begun = {
-        one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == backup.shown.key
-    }
+    link, key, catalog = connection.link, backup.shown.key, await connection.contents()
+    begun = {one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == key}
     snapshot = next((one for one in backup.snapshots if one.id in begun), None)
     snapshot = snapshot or await last_whole(connection, backup.snapshots)
-    before = open_snapshot(connection.link, snapshot) if snapshot else None
-    key, catalog = backup.shown.key, await connection.contents()
+    if snapshot is None:
+        return _WholeBackup(None, catalog, await find_later(connection, key, None, catalog))
+    newest, before = backup.snapshots[0], open_snapshot(link, snapshot)
+    is_outdated = snapshot is not newest
     if _has_watch_runs(backup):
-        finished = await _contents(connection, backup, None)
+        finished = await with_later_files(connection, open_snapshot(link, newest), [newest])
         if finished.made and not (await find_later(connection, key, before, finished)).lost:
-            snapshot, before = None, finished
-        return snapshot, await find_later(connection, key, before, catalog)
+            return _WholeBackup(None, finished, await find_later(connection, key, finished, catalog))
+        is_outdated |= bool(finished.made)
     later = await find_later(connection, key, before, catalog)
-    is_finished = (backup.folder.watch or not backup.record.written) and not later.lost
-    return None if is_finished and (later.readable or later.removed) else snapshot, later
+    lacks_checkpoints = (backup.folder.watch or not backup.record.written) and not _has_watch_runs(backup)
+    if lacks_checkpoints and not later.lost and (later.readable or later.removed):
+        return _WholeBackup(None, catalog, later)
+    return _WholeBackup(snapshot, before, later, is_outdated)
 
 
-def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: Later) -> Iterator[str]:
-    key, computer = backup.shown.key, backup.shown.computer
+def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[str]:
+    key, computer, snapshot, later = backup.shown.key, backup.shown.computer, whole.snapshot, whole.later
     if not backup.snapshots:
         yield f"{computer} never finished a backup of {key}: files may be missing."
         return
@@ -329,6 +337,8 @@ def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: L
     elif snapshot is not backup.snapshots[0]:
         used = show_moment(snapshot.created)
         yield f"The backup of {newest} could not be read in full when the restore began; that of {used} is used."
+    elif whole.is_outdated:
+        yield f"The files that were stored after the backup of {newest} cannot all be read, so none of them is used."
     if later.readable:
         files = f"{count_of(later.readable, 'file')} stored after the last whole backup, or left out of it"
         yield f"Not restored: {files} ({_listed(later.first, later.readable)})."

@@ -32,22 +32,30 @@ class _Note(Struct, frozen=True, array_like=True):
     failed: frozenset[str] = frozenset()
     acknowledged: frozenset[str] = frozenset()
     """The files of which the owner has said that they may change."""
+    snapshot: str = ""
+    """The id of the snapshot that the files were taken from, if another computer made the backup."""
 
 
 def note_file_warnings(root: Path, key: str, changing: Iterable[str], failed: Iterable[str]) -> None:
-    """Note the marked and the failed files of a folder's last run."""
-    before = next(iter(HomeNotes(root).read_all(_name_of(key), _Note)), _Note(key))
-    if (note := replace(before, changing=frozenset(changing), failed=frozenset(failed))) != before:
-        with suppress(CapsaError):  # if the data directory is full, the run and its snapshot still name the files
-            _write(root, note)
+    """Note the marked and the failed files of this computer's last run over a folder."""
+    before = _read(root, key, elsewhere=False)
+    _update(root, before, replace(before, changing=frozenset(changing), failed=frozenset(failed)))
+    HomeNotes(root).remove(_name_of(key, elsewhere=True))
 
 
-def note_marked_elsewhere(root: Path, snapshots: Iterable[StoredSnapshot], here: NodeId) -> None:
-    """Note the marked files of the folders whose last backup another computer made, given all snapshots."""
+def note_warnings_elsewhere(root: Path, snapshots: Iterable[StoredSnapshot], here: NodeId) -> None:
+    """Note the same for the folders whose last backup another computer made, given all snapshots."""
     last = {one.prefix: one for one in reversed(newest_first(snapshots)) if one.run and one.run.owns}
-    for key, snapshot in last.items():
-        if snapshot.run and snapshot.maker != here:
-            note_file_warnings(root, key, snapshot.run.changing, ())
+    others = {key: one for key, one in last.items() if one.maker != here}
+    for note in HomeNotes(root).read_all(_PREFIX, _Note):
+        if note.snapshot and note.key not in others:
+            HomeNotes(root).remove(_name_of(note.key, elsewhere=True))
+    for key, snapshot in others.items():
+        before, run = _read(root, key, elsewhere=True), snapshot.run
+        if run and before.snapshot != snapshot.id:
+            changing, failed = frozenset(run.changing), frozenset(run.unread if run.failed else ())
+            if changing or failed or before.snapshot:
+                _update(root, before, _Note(key, changing, failed, before.acknowledged, snapshot.id))
 
 
 def acknowledge_file_warnings(root: Path, key: str) -> None:
@@ -64,7 +72,8 @@ def check_file_warnings(root: Path) -> list[Finding]:
             "backup",
             Level.WARNING,
             f"{min(files)}{f' and {len(files) - 1:,} more' * (len(files) > 1)} {flaw}",
-            f"Remove the cause and back up again, or accept it with: capsa meant {quote(note.key)}",
+            f"Remove the cause and back up again{' on the computer that has the folder' * bool(note.snapshot)},"
+            f" or accept it with: capsa meant {quote(note.key)}",
         )
         for note in HomeNotes(root).read_all(_PREFIX, _Note)
         for files, flaw in ((note.failed, _FAILED), (note.changing - note.acknowledged, _CHANGING))
@@ -72,9 +81,19 @@ def check_file_warnings(root: Path) -> list[Finding]:
     ]
 
 
+def _read(root: Path, key: str, *, elsewhere: bool) -> _Note:
+    return next(iter(HomeNotes(root).read_all(_name_of(key, elsewhere=elsewhere), _Note)), _Note(key))
+
+
+def _update(root: Path, before: _Note, note: _Note) -> None:
+    if note != before:
+        with suppress(CapsaError):  # if the data directory is full, the run and its snapshot still name the files
+            _write(root, note)
+
+
 def _write(root: Path, note: _Note) -> None:
-    HomeNotes(root).write_durably(_name_of(note.key), msgspec.msgpack.encode(note))
+    HomeNotes(root).write_durably(_name_of(note.key, elsewhere=bool(note.snapshot)), msgspec.msgpack.encode(note))
 
 
-def _name_of(key: str) -> str:
-    return _PREFIX + blake3(key.encode()).hexdigest(16)
+def _name_of(key: str, *, elsewhere: bool) -> str:
+    return _PREFIX + "elsewhere-" * elsewhere + blake3(key.encode()).hexdigest(16)

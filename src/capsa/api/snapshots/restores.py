@@ -36,8 +36,8 @@ class UnfinishedRestore(Struct, frozen=True, array_like=True):
     snapshot: str
     """The id of its snapshot; empty if it has none."""
     in_place: bool
-    with_later: bool = False
-    """Whether it includes what a watched folder stored after the snapshot."""
+    checkpoint: int = 0
+    """The Lamport time up to which it includes what a watched folder stored after the snapshot; else 0."""
     patterns: str = ""
     """Stands for its `include` and `exclude` patterns; empty without any."""
     mount_point: bytes = b"/"

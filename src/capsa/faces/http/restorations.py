@@ -25,6 +25,7 @@ from capsa.errors import BusyError, CapsaError, NotFoundError
 
 _log = logging.getLogger(__name__)
 _JOBS_MAX: Final = 1000
+_INEXACT: Final = "The restore has finished, but some files are missing, out of date or possibly inconsistent."
 _Work: TypeAlias = Callable[[OnWait], Awaitable[None]]
 
 
@@ -121,7 +122,11 @@ class Restorations:
         )
         self._note(key, progress=restored, notes=tuple(map(plain_message, restored.notes)))
         resumed = await self._client.resume_backup(key, place)
-        self._note(key, state="done", notes=tuple(map(plain_message, (*restored.notes, *resumed.notes))))
+        notes = tuple(map(plain_message, (*restored.notes, *resumed.notes)))
+        if restored.complete:
+            self._note(key, state="done", notes=notes)
+        else:
+            self._note(key, state="failed", notes=notes, problem=_INEXACT)
 
     async def _restore(self, key: str, at: str | None, into: Path | None, wait: bool, on_wait: OnWait) -> None:
         def count(size: int) -> None:
@@ -140,13 +145,14 @@ class Restorations:
             notes.append("The newest backup does not have it, or cannot be read, so an earlier one was used.")
         notes += [describe_unasked(done.unasked)] if done.unasked else []
         notes += describe_flaws(done.unread, done.changing)
+        problem = f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else _INEXACT
         self._note(
             key,
-            state="failed" if done.failed else "done",
+            state="done" if done.complete else "failed",
             progress=Restoration(key, done.path, made, done.restored, done.size, done.files, done.size, done.failed),
             notes=tuple(notes),
             readable=done.readable,
-            problem=f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else "",
+            problem="" if done.complete else problem,
         )
 
     def _note(self, key: str, **changes: object) -> None:

@@ -51,6 +51,16 @@ def keep_changing(patch, path, *, grows=False):
     on_reading(patch, path, change)
 
 
+def store_changes(ann):
+    """A run between two snapshots, as the node orders it for a watched folder."""
+
+    async def store():
+        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
+            await keep_folder(connection, RunOrder("", read_settings(ann.home).keep[0], FolderHistory(kept=1.0), 0.0))
+
+    asyncio.run(store())
+
+
 def reasons(ann):
     return " ".join(run(ann.home, "status", environment={"HOME": str(ann.folder)}).last["reasons"])
 
@@ -168,16 +178,11 @@ def test_restore_and_the_mount_include_what_a_watched_folder_stored_since_its_sn
 def test_a_file_that_goes_from_a_watched_folder_does_not_come_back_beside_newer_ones(ann, monkeypatch):
     monkeypatch.setenv("HOME", str(ann.folder))
     regular = ann.backup("--watch", "--keep-last", "3")["snapshot"]["id"]
-
-    async def store():
-        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
-            await keep_folder(connection, RunOrder("", read_settings(ann.home).keep[0], FolderHistory(kept=1.0), 0.0))
-
     for step, gone in enumerate(["b", "", "journal 1", "journal 0"]):
         write(ann.docs, {"a": f"step {step}", f"journal {step}": ""})
         if gone:
             (ann.docs / gone).unlink()
-        asyncio.run(store())
+        store_changes(ann)
         ann.restore("docs", "--into", step)
         assert read(str(step)) == read(ann.docs)
     first, interim = (one["id"] for one in ann.snapshots())

@@ -18,7 +18,7 @@ import capsa
 from capsa.client.gets import target_file
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
-from tests.faces.cli.commands.test_backup_changes import reasons
+from tests.faces.cli.commands.test_backup_changes import reasons, store_changes
 from tests.restores.oracle import describe
 
 __all__ = ["ann"]
@@ -77,6 +77,28 @@ def test_a_restore_that_cannot_be_recorded_goes_only_where_no_backup_reads(ann, 
         assert "-o DIR" in ann("restore", "docs", *place, code=8).stderr
     ann.restore("docs", "--into", "out")
     assert (read("out"), "a" in read(ann.docs)) == (AS_IT_WAS, False)
+
+
+def test_a_restore_that_cannot_be_recorded_does_not_go_around_a_backed_up_folder(ann, monkeypatch):
+    write(ann.folder / "work", {"papers/a": "a"})
+    ann("backup", "work/papers", "--as", "work/papers")
+    (ann.folder / "work/papers/a").unlink()
+    monkeypatch.setattr("capsa.api.snapshots.notes.write_file", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    assert "-o DIR" in ann("restore", "work", "-o", ".", code=8).stderr
+
+
+def test_an_interrupted_restore_of_a_watched_folder_continues_with_the_same_run(ann, monkeypatch):
+    monkeypatch.setenv("HOME", str(ann.folder))
+    ann.backup("--watch")
+    write(ann.docs, {"database": "first", "journal": "first"})
+    store_changes(ann)
+    with monkeypatch.context() as patch:
+        patch.setattr(target_file, "write_at", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+        ann("restore", "docs", "--into", "out", code=8)
+    write(ann.docs, {"database": "second", "journal": "second"})
+    store_changes(ann)
+    assert ann.restore("docs", "--into", "out")["continued"]
+    assert read("out") == AS_IT_WAS | {"database": "first", "journal": "first"}
 
 
 def test_a_restore_stays_unfinished_while_its_disk_is_unplugged(ann, monkeypatch):

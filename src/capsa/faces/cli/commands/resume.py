@@ -66,7 +66,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             restored = await _restore(connection, options, screen) if options.restore else None
             done = await resume_backup(connection, options.key, options.folder, anyway=options.anyway)
             show_resumption(connection, done, screen)
-            if restored and (restored.failed or restored.unread or restored.changing):
+            if restored and not restored.complete:
                 return Exit.FAILED
     return Exit.DONE
 

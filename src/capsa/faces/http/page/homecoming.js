@@ -66,7 +66,7 @@ export async function show(_place, main) {
     const ready = left.filter((folder) => !folder.refusal && !isActive(jobs.get(folder.key)));
     folders.fill(replaced && !left.length,
       h("p", {}, left.length ? "Each comes back as it was at its last whole backup, and is then backed up as before. No file on this computer is overwritten."
-        : own.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
+        : own.some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
       h("ul", { class: "items" }, own.map(folderRow)),
       ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
@@ -96,6 +96,7 @@ export async function show(_place, main) {
       bars.set(folder.key, [h("progress", { "aria-label": folder.key }), h("p", { class: "quiet" })]);
       return h("li", {}, lines, bars.get(folder.key));
     }
+    if (folder.state === "here" && job?.problem) return h("li", {}, lines, h("p", { class: "bad", role: "alert" }, job.problem), h("p", {}, `The folder is backed up ${folder.schedule}.`));
     if (folder.state === "here") return h("li", {}, lines, h("p", { class: "good" }, `It is back, and is backed up ${folder.schedule}.`));
     const problem = job?.problem || folder.refusal;
     const confirmed = (question, text, label, path, more) => button(`${label} …`, async () => await ask(question, text, label, { danger: true }) && act([folder], path, more), { look: "plain" });
