@@ -289,11 +289,13 @@ class Restoration(Struct, frozen=True):
     """The files that changed while the backup read them: their content may be inconsistent."""
     outdated: bool = False
     """Whether a newer backup was passed over, since it could not be read in full."""
+    unfinished: bool = False
+    """Whether the lost computer never finished a backup of the folder, so that files may be missing."""
 
     @property
     def complete(self) -> bool:
         """Whether all names and contents are back as they were at the time of the newest backup."""
-        return not (self.failed or self.unread or self.changing or self.outdated)
+        return not (self.failed or self.unread or self.changing or self.outdated or self.unfinished)
 
 
 class Resumption(Struct, frozen=True):

@@ -24,9 +24,13 @@ from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.file_warnings import acknowledge_file_warnings, check_file_warnings, note_file_warnings
+from capsa.api.snapshots.listing import find_snapshots
+from capsa.client.catalog.contents import Contents
 from capsa.client.link import HomeLink
+from capsa.client.snapshots import lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
+from capsa.client.snapshots.series import newest_first
 from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
@@ -348,6 +352,51 @@ async def test_a_restore_that_passes_over_a_finished_run_of_a_watched_folder_is_
     assert "cannot all be read" in outcome.stderr and read_settings(new.root).keep
 
 
+async def test_a_restore_that_passes_over_a_snapshot_without_a_record_is_no_success(house, monkeypatch):
+    laptop = await house.first(OFTEN)
+    for day in (b"Monday", b"Tuesday"):
+        laptop.write(letter=day)
+        await laptop.night()
+    async with laptop.connected() as connection:
+        lost = newest_first(await find_snapshots(connection))[0]
+    real = lookup.fetch_small
+
+    async def fetch_small(*arguments):
+        return {block: data for block, data in (await real(*arguments)).items() if block != lost.entry.root}
+
+    monkeypatch.setattr(lookup, "fetch_small", fetch_small)
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        done = await client.restore_backup("documents")
+    assert (done.outdated, (new.documents / "letter").read_bytes()) == (True, b"Monday")
+    assert f"{lost.id[:8]} cannot be read" in done.notes[-1]
+
+
+async def test_a_watched_folder_whose_newest_listing_is_lost_comes_back_from_the_snapshot_before(house, monkeypatch):
+    laptop = await house.first(OFTEN + "watch = true")
+    laptop.write(letter=b"Monday")
+    await laptop.next_run()
+    async with laptop.client() as client:
+        await client.write("documents/note", b"Tuesday", copies=2)  # there is only one other computer
+    async with laptop.connected() as connection, snapshot_service(connection) as service:
+        run = RunRecord(b"~/Documents", (await connection.contents()).lamport, owns=True)
+        lost = (await service.make("documents", run=run)).record.listing
+    laptop.write(letter=b"Wednesday", note=b"Tuesday")
+    assert not (await laptop.next_run()).snapshot
+    new, real = await house.next("new", "laptop"), Contents.drive
+
+    async def drive(contents, steps):
+        if lost in contents.roots.values():
+            raise NotFoundError("The page is lost.")
+        return await real(contents, steps)
+
+    monkeypatch.setattr(Contents, "drive", drive)
+    async with new.client() as client:
+        assert (await client.restore_backup("documents")).outdated
+        await client.resume_backup("documents")
+    assert (new.documents / "letter").read_bytes() == b"Monday"
+
+
 async def test_files_that_failed_on_another_computer_are_named_beside_this_computers_own(house, monkeypatch):
     laptop = await house.first("")
     laptop.write(letter=b"Monday", diary=b"Monday")
@@ -498,7 +547,7 @@ async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monk
     new = await house.next("new", "laptop")
     async with new.client() as client:
         done = await client.restore_backup("documents")
-        assert (done.files, done.made) == (1, None) and "never finished" in done.notes[0]
+        assert (done.files, done.made, done.complete) == (1, None, False) and "never finished" in done.notes[0]
         await client.resume_backup("documents")
 
 

@@ -72,7 +72,7 @@ class ChosenBackup(Struct):
         if self.is_truncated:
             return "A part of the list of files of this backup is lost, so files are missing."
         if isinstance(self.newer, UnreadableSnapshot):
-            return f"The newer snapshot {self.newer.id[:ID_SHOWN]} cannot be read, so these files may be out of date."
+            return describe_unreadable(self.newer)
         return ""
 
 
@@ -119,7 +119,7 @@ async def choose_backup(
             if not await _has(chosen.contents, key):
                 passed.append(UnreadableSnapshot(snapshot.entry, snapshot.record, lost=True))
                 continue
-        passed += [one for one in reversed(unreadable) if _is_after(one, snapshot)]
+        passed += [one for one in reversed(unreadable) if is_after(one, snapshot)]
         chosen.newer = next(iter(passed or ranked[:place]), None)
         return chosen
     return ChosenBackup(None, await connection.contents(), newer=next(iter(passed or unreadable[-1:]), None))
@@ -129,7 +129,8 @@ async def _has(contents: Contents, key: str) -> bool:
     return await anext(selected(contents, Selection(key)), None) is not None
 
 
-def _is_after(unreadable: StoredSnapshot, other: StoredSnapshot) -> bool:
+def is_after(unreadable: StoredSnapshot, other: StoredSnapshot) -> bool:
+    """Whether a snapshot whose record cannot be read was made after another. Its folder is not known."""
     return (unreadable.created, unreadable.entry.lamport) > (other.created, other.run.lamport if other.run else 0)
 
 
@@ -215,6 +216,11 @@ def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
         *(f"{key} was not read in full for this backup, so its content may be older or missing." for key in unread),
         *(f"{key} changed while this backup read it, so it may be inconsistent." for key in changing),
     ]
+
+
+def describe_unreadable(newer: StoredSnapshot) -> str:
+    """Say that a newer snapshot was passed over."""
+    return f"The newer snapshot {newer.id[:ID_SHOWN]} cannot be read, so these files may be out of date."
 
 
 def describe_readable(key: str, snapshot: Snapshot) -> str:

@@ -62,6 +62,8 @@ class RunSnapshot:
         self._lamport = 0
         self._last_change = 0
         """The Lamport time of the folder's newest entry."""
+        self._checkpoint: int | None = None
+        """The Lamport time of the folder's last checkpoint, when the run began."""
         self.away: list[str] = []
         """The keys of the disks in the folder that are not mounted, and keep their files."""
         self.is_overtaken = False
@@ -85,6 +87,7 @@ class RunSnapshot:
         run = cls(connection, sources, path, next((one for one in earlier if interim or not one.interim), None))
         run.interims = [one for one in earlier if one.interim and one.maker == here]
         run._is_interim, run._follows_interim = interim, any(one.interim for one in earlier[:1])
+        run._checkpoint = await read_checkpoint(await connection.contents(), here, key)
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
         if (before := run.before) and before.run and (before.maker, before.run.folder) == (here, portable(path)):
             run.away = sorted(set(before.run.disks) - run._disks(mounts).keys())
@@ -235,6 +238,8 @@ class RunSnapshot:
         """Whether this computer's last run has made the same snapshot already."""
         if (before := self.before) is None or before.run is None or tally.differs or self._follows_interim:
             return False
+        if min(self._checkpoint or 0, self._last_change) > before.run.lamport:
+            return False  # a restore would add what a watched folder stored since, and what was undone after that
         looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters")
         return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))
 

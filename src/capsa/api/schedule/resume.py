@@ -6,7 +6,7 @@ import os
 import stat
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing, nullcontext, suppress
 from dataclasses import replace as with_fields
 from functools import partial
 from pathlib import Path
@@ -22,9 +22,11 @@ from capsa.api.backup.choice import (
     describe_flaws,
     describe_readable,
     describe_unasked,
+    describe_unreadable,
     find_later,
     find_readable,
     find_unasked,
+    is_after,
     last_whole,
     rank_backups,
     with_later_files,
@@ -46,7 +48,7 @@ from capsa.api.schedule.backups import (
 )
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
-from capsa.api.snapshots.listing import Snapshot
+from capsa.api.snapshots.listing import Snapshot, find_unreadable
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.api.snapshots.restores import (
     UnfinishedRestore,
@@ -56,8 +58,10 @@ from capsa.api.snapshots.restores import (
 )
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import status_of
 from capsa.client.gets.restore import Order, selected
+from capsa.client.gets.target_tree import is_missing_itself
 from capsa.client.puts.exclude_files import MISSING_HINT
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
@@ -147,6 +151,7 @@ async def restore_backup(
                     continue
                 for what in result.lacking:
                     lacking[what].append(result.key or "")
+                done = replace(done, failed=done.failed + any(map(is_missing_itself, result.lacking)))
                 count(0, result.is_counted)
 
     await visits.spool_beside(real)
@@ -176,7 +181,12 @@ async def _plan_restore(
     notes = list(_choice_notes(backup, whole))
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
-    done = replace(done, files_total=files, size_total=size, notes=tuple(notes), outdated=whole.is_outdated)
+    passed = [
+        one for one in await find_unreadable(connection) if backup.snapshots and is_after(one, backup.snapshots[0])
+    ]
+    notes += map(describe_unreadable, passed[-1:])
+    done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
+    done = replace(done, outdated=whole.is_outdated or bool(passed), unfinished=not backup.snapshots)
     if backup.snapshots and (run := (snapshot or backup.snapshots[0]).run):
         done = replace(done, unread=run.unread, changing=run.changing)
     is_fallback = snapshot is not None and snapshot is not backup.snapshots[0]
@@ -308,10 +318,12 @@ async def _choose(connection: HomeConnection, backup: FoundBackup) -> _WholeBack
     newest, before = backup.snapshots[0], open_snapshot(link, snapshot)
     is_outdated = snapshot is not newest
     if _has_watch_runs(backup):
-        finished = await with_later_files(connection, open_snapshot(link, newest), [newest])
-        if finished.made and not (await find_later(connection, key, before, finished)).lost:
-            return _WholeBackup(None, finished, await find_later(connection, key, finished, catalog))
-        is_outdated |= bool(finished.made)
+        # The newest snapshot may have been passed over because its listing cannot be read.
+        with unless_unreadable() if is_outdated else nullcontext():
+            finished = await with_later_files(connection, open_snapshot(link, newest), [newest])
+            if finished.made and not (await find_later(connection, key, before, finished)).lost:
+                return _WholeBackup(None, finished, await find_later(connection, key, finished, catalog))
+            is_outdated |= bool(finished.made)
     later = await find_later(connection, key, before, catalog)
     lacks_checkpoints = (backup.folder.watch or not backup.record.written) and not _has_watch_runs(backup)
     if lacks_checkpoints and not later.lost and (later.readable or later.removed):

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import bits_of
+from capsa.core.copies.holder_status import bits_of, indexes_of
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import IntegrityError, NotFoundError
@@ -80,7 +80,9 @@ class ClaimRecovery(Component):
         if part.home != self._config.node or not self._peers.members.chain.foreign:
             return
         claims = set(await self._on_disk(self._state.copies.under_replicated_claims, part.digest))
-        if not (indexes := [index for index, (_, _, item) in enumerate(part.blocks) if item.claim in claims]):
+        lacking = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in claims)
+        counted = (await self._on_disk(self._state.copies.held, part.digest)).get(node, 0)
+        if not (indexes := list(indexes_of(lacking & ~counted))):
             return
         blocks = [part.ids[index] for index in indexes]
         here = set(blocks) - set(await self._storage.store.missing(blocks))

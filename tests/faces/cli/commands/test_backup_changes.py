@@ -192,6 +192,18 @@ def test_a_file_that_goes_from_a_watched_folder_does_not_come_back_beside_newer_
     assert any("docs/journal 0" in ann.keys("--at", one) for one in ids)
 
 
+@pytest.mark.parametrize("change", ["a", "new"])
+def test_a_change_in_a_watched_folder_that_was_undone_is_not_restored(ann, monkeypatch, change):
+    monkeypatch.setenv("HOME", str(ann.folder))
+    first = ann.backup("--watch")["snapshot"]["id"]
+    write(ann.docs, {change: "by mistake"})
+    store_changes(ann)
+    ann.restore("docs", "--in-place", "--at", first, "--overwrite", "--delete", "--yes")
+    assert [night(ann).snapshot for _ in range(2)] == [True, False]
+    ann.restore("docs", "--into", "out")
+    assert read("out") == read(ann.docs)
+
+
 def test_a_backup_leaves_access_times_alone_and_reads_no_holes(ann, monkeypatch):
     with (image := ann.docs / "image").open("wb") as file:
         os.pwrite(file.fileno(), os.urandom(2**20), 0)
