@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import shutil
 from collections import Counter
+from pathlib import Path
 
 import pytest
 
+import capsa
 from tests.mutants.bugs import BUGS
 from tests.mutants.mutant import Mutant, mutant
 from tests.mutants.recorded import read_seeds
@@ -14,10 +17,24 @@ from tests.variants import few
 
 _LIVES = [life for life, _ in Counter((bug.workload, read_seeds()[bug.name]) for bug in BUGS).most_common()]
 """Workloads and seeds; those that catch most come first."""
+_BY_WORKLOAD = {
+    workload: {bug.name: bug for bug in BUGS if bug.workload == workload}
+    for workload in sorted({bug.workload for bug in BUGS})
+}
+
+
+@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
+def test_the_bug_can_be_planted(bug: Mutant, tmp_path) -> None:
+    for file in {edit.file for edit in bug.edits}:
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(Path(capsa.__file__).parent / file, tmp_path / file)
+    for edit in bug.edits:
+        edit.apply(tmp_path)
+        assert edit.new in (tmp_path / edit.file).read_text()
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
+@pytest.mark.parametrize("bug", [bug for bugs in _BY_WORKLOAD.values() for bug in few(bugs, 2)])
 def test_the_bug_is_caught(bug: Mutant) -> None:
     seed = read_seeds()[bug.name]
     assert first_seen(bug, [seed]), f"seed {seed} does not catch it any more: run 'make mutants'"

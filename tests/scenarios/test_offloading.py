@@ -66,8 +66,8 @@ def circle_of(world: World, names: Sequence[str] = NAMES, *, copies: int = 2) ->
     return circle
 
 
-@pytest.mark.gate
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 4))])
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(4))
 def test_an_offloaded_film_lies_on_others_alone_and_is_complete_for_every_command(seed: int) -> None:
     async def main(world: World) -> None:
         circle = circle_of(world)

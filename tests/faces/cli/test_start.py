@@ -199,7 +199,7 @@ async def test_a_command_outlives_a_restart_of_the_node(tmp_path: Path) -> None:
         context = await context_of.__aenter__()
     async with up(home.root):
         assert (await put(context, source)).error is None
-    await context_of.__aexit__(None, None, None)
+        await context_of.__aexit__(None, None, None)
 
 
 def test_a_node_that_does_not_answer_is_named(alone: Capsa, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -96,7 +96,7 @@ async def test_a_home_that_lost_its_store_lets_no_holder_delete_a_copy(tmp_path:
             await eye.ask("ann", GivenUp(part.digest, (0,)), Pong)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 async def test_a_file_comes_home_when_no_other_node_makes_up_for_a_lost_one(tmp_path: Path) -> None:
     timing = timed(repair_after=1.0, mend=0.2, collect=0.2)
     async with live(tmp_path, "ann bob cid", copies=1) as network:
