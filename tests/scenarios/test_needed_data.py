@@ -55,6 +55,7 @@ from capsa.errors import NotFoundError, UnreachableError
 from capsa.node.blocks.pause import Pause
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.store.refill import Refiller
+from capsa.runtime import loop_time
 from capsa.testing.world.inspection import copy_disk, lose_store
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_previews import Friends
@@ -305,6 +306,23 @@ def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
         await net.at("ann", repair_copies)
         await net.back_up(forget=LAST)
         assert await net.version("thesis") is None
+
+
+def test_a_holder_that_announces_that_it_is_full_is_named_and_not_waited_for(among):
+    @among()
+    async def story(net):
+        net.write(note=30_000)
+        await net.back_up()
+        await net.switch_off("ben")
+        net.circle.change("ben", capacity=1000)
+        await net.switch_on("ben")
+        assert (await net.health()).safety == "safe"
+        net.write(thesis=200_000)
+        began = loop_time()
+        assert (await net.back_up(by_hand=False)).snapshot.lacking
+        assert loop_time() - began < 60  # simulated seconds; the longest wait for copies is 120
+        health = await net.health()
+        assert "no more room" in health.sentence and "To free space" in health.advice
 
 
 @pytest.mark.parametrize("name", ["thesis", full("film.mov")])

@@ -206,6 +206,8 @@ class Run(Struct, frozen=True):
     snapshot: bool = False
     changed: bool = False
     kept_back: str = ""
+    waited_s: float = 0.0
+    """How long it waited for copies. That is no work, so it does not lengthen the pause before the next run."""
 
     def after(self, history: FolderHistory, began: float) -> FolderHistory:
         """Return the history with this run, which `began` at that time."""

@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.schedule.scheduler import Scheduler
-from capsa.api.schedule.status import RECORDS_FILE, read_records
+from capsa.api.schedule.status import RECORDS_FILE, KeptRecords, read_records, write_records
 from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
 from capsa.runtime import Lane
 from capsa.testing.world.loop import run
@@ -78,6 +78,41 @@ def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Pat
             wall.ahead += 22 * HOUR + 60  # the loop's clock stands still while the computer sleeps
 
     run(month())
+
+
+def test_the_node_keeps_what_a_command_recorded_while_another_folder_was_stored(tmp_path: Path) -> None:
+    async def story() -> None:
+        wall = Wall()
+
+        def record_a_new_schedule() -> Run:
+            noted = FolderHistory(kept=wall.now(), folder="/letters")
+            write_records(tmp_path, KeptRecords({**read_records(tmp_path).folders, "letters": noted}))
+            return Run(1)
+
+        await let_run(tmp_path, Folders(wall, record_a_new_schedule), 10)
+        assert [key for key, one in read_records(tmp_path).folders.items() if one.kept] == ["photos", "letters"]
+
+    run(story())
+
+
+@pytest.mark.parametrize(("waited_s", "runs"), [(0, 1), (100, 2)])
+def test_waiting_for_copies_does_not_lengthen_the_pause_after_a_run(tmp_path: Path, waited_s, runs) -> None:
+    async def story() -> None:
+        wall, begun = Wall(), []
+
+        async def keep(rule, history, quiet_s) -> Run:
+            begun.append(wall.now())
+            await asyncio.sleep(101)
+            return Run(1, waited_s=waited_s)
+
+        rule = replace(PHOTOS, every=60)
+        task = asyncio.create_task(Scheduler(tmp_path, [rule], AtOnce(), keep=keep, clock=wall).run())
+        await asyncio.sleep(200)
+        task.cancel()
+        await asyncio.wait([task])
+        assert len(begun) == runs
+
+    run(story())
 
 
 @pytest.mark.gate

@@ -179,7 +179,8 @@ async def plan_restore(
             f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
         )
     if not chosen.files:
-        raise NotFoundError(f"The patterns leave nothing of {key} to restore.") if chosen.name else nothing_under(key)
+        is_stored = await anext(selected(backup.contents, Selection(key)), None) is not None
+        raise NotFoundError(f"The patterns leave nothing of {key} to restore.") if is_stored else nothing_under(key)
     if options.get("delete") and (
         backup.is_truncated or not (snapshot and snapshot.run and snapshot.run.knows_exclusions)
     ):

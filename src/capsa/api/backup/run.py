@@ -58,6 +58,7 @@ from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError
+from capsa.runtime import loop_time
 
 _COPIES_S: Final = 120.0
 """How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
@@ -143,6 +144,8 @@ class BackupOrder(Struct, frozen=True):
     on_wait: Callable[[float], None] = lambda seconds: None
     reread: bool = False
     verbose: bool = False
+    on_waited: Callable[[float], None] = lambda seconds: None
+    """Is told for how long a scheduled run has waited for its copies."""
 
 
 async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
@@ -365,7 +368,9 @@ class _Run:
         if not order.meant:
             await snapshot.check_not_emptied()  # it may have been deleted while it was read
         if not order.by_hand and (tally.differs or done.stored) and not await paused_until(connection):
-            await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
+            began = loop_time()
+            await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE), unless_full=True)
+            order.on_waited(loop_time() - began)
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()
         if done.stored and not (self._suspects_loss or self._has_old_damage):  # storing may have revealed a loss

@@ -20,11 +20,13 @@ async def wait_for_copies(
     *,
     on_file: Callable[[VersionCopies], None] = lambda copies: None,
     on_wait: Callable[[int, int], None] | None = None,
+    unless_full: bool = False,
 ) -> int:
     """Wait until these files, or all that this home stored or inherited, have their copies; return how many lack some.
 
     `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
-    missing, with the most copies that are wanted and the number of nodes that are online.
+    missing, with the most copies that are wanted and the number of nodes that are online. With `unless_full`, the wait
+    also ends once holders are out of space and no copy is being sent.
     """
     link, home, waiting = connection.link, connection.home.node, []
     if keys:
@@ -43,7 +45,7 @@ async def wait_for_copies(
             await disregard_unnamed(link, await connection.contents())
             may_disregard = False
         short = len(waiting) if keys else max(int(work.inheriting), (await ask_status(link)).underreplicated)
-        if not short:
+        if not short or (unless_full and (status := await ask_status(link)).refusing and not status.repair_size):
             break
         if on_wait is not None and not work.inheriting:
             wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]

@@ -75,6 +75,7 @@ from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import KeepRules
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.runtime import Lane
@@ -347,8 +348,8 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[str]:
         if not _has_watch_runs(backup):
             return
     elif snapshot is not backup.snapshots[0]:
-        used = show_moment(snapshot.created)
-        yield f"The backup of {newest} could not be read in full when the restore began; that of {used} is used."
+        passed, used = (f"{show_moment(one.created)} ({one.id[:ID_SHOWN]})" for one in (backup.snapshots[0], snapshot))
+        yield f"The backup of {passed} could not be read in full when the restore began; that of {used} is used."
     elif whole.is_outdated:
         yield f"The files that were stored after the backup of {newest} cannot all be read, so none of them is used."
     if later.readable:

@@ -90,11 +90,14 @@ async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
     if not history.kept:
         await check_first_run(connection, order.rule)
     rule = msgspec.structs.replace(order.rule, forget=order.rule.forget or order.forget)
-    how = BackupOrder(rule, False, order.snapshot, order.quiet_s, history.files, on_wait=_show_life)
+    waits: list[float] = []
+    how = BackupOrder(
+        rule, False, order.snapshot, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append
+    )
     summary = await back_up(connection, how)
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)
-    done = run_of(summary)
+    done = msgspec.structs.replace(run_of(summary), waited_s=sum(waits))
     if order.snapshot:
         return done
     return msgspec.structs.replace(done, changed=done.changed or history.changed, kept_back=history.kept_back)

@@ -82,6 +82,7 @@ class Scheduler:
         self._records = read_records(root)
         self._keep = keep or self._keep_in_process
         self._clock = clock or SystemClock()
+        self._started = self._clock.now()
         self._unlocked = unlocked or partial(are_keys_open, root)
         self._forget = forget or KeepRules()
         self._changed = {key: asyncio.Event() for key in self._rules}
@@ -112,7 +113,7 @@ class Scheduler:
         loop, key = asyncio.get_running_loop(), rule.key
         while True:
             time.tzset()  # a process stays in the time zone in which it started, but a laptop travels
-            self._adopt(rule)
+            self._adopt_later_runs()
             history = history_of(rule, self._records.folders, self._clock.now())
             try:
                 await self._remember(key, history)
@@ -131,12 +132,14 @@ class Scheduler:
                 async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
                     await self._changed[key].wait()
 
-    def _adopt(self, rule: FolderRule) -> None:
-        """Take over what `capsa backup` has recorded of a later run."""
-        folders, known = self._records.folders, self._records.folders.get(rule.key)
-        noted = read_records(self._root).folders.get(rule.key)
-        if noted and noted.folder == rule.folder and (known.kept if known else 0) < noted.kept <= self._clock.now():
-            self._records = replace(self._records, folders={**folders, rule.key: noted})
+    def _adopt_later_runs(self) -> None:
+        """Take over what `capsa backup` has recorded of later runs, also for a schedule that it has just added."""
+        folders, now = dict(self._records.folders), self._clock.now()
+        for key, noted in read_records(self._root).folders.items():
+            is_current = noted.folder == self._rules[key].folder if key in self._rules else noted.kept >= self._started
+            if is_current and (folders[key].kept if key in folders else 0) < noted.kept <= now:
+                folders[key] = noted
+        self._records = replace(self._records, folders=folders)
 
     def _next_run(self, rule: FolderRule) -> float | None:
         """Return when a folder is to be read whatever its schedule says, on the loop's clock."""
@@ -175,7 +178,7 @@ class Scheduler:
         finally:
             self.running.discard(rule.key)
         pace, now = self._paces[rule.key], loop.time()
-        self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began, now, busy=False)
+        self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
         await self._remember(rule.key, done.after(begun, at))
         if done.problem and done.problem != history.problem:
             _log.warning("%s is not kept: %s", rule.folder, done.problem)
@@ -183,13 +186,15 @@ class Scheduler:
     async def _remember(self, key: str, history: FolderHistory) -> None:
         if history == self._records.folders.get(key):
             return
-        folders = {old: one for old, one in self._records.folders.items() if old in self._rules}
+        known = self._records.folders.items()
+        folders = {old: one for old, one in known if old in self._rules or one.kept >= self._started}
         await self._write(replace(self._records, folders={**folders, key: history}))
 
     async def _write(self, records: KeptRecords) -> None:
         self._records = records
         async with self._writing:  # else older records could be written last
             try:
+                self._adopt_later_runs()
                 await self._workers.run(Lane.DISK, write_records, self._root, self._records)
             except Exception:  # noqa: BLE001 - folders are kept without records, too
                 _log.exception("what became of the folders cannot be recorded")

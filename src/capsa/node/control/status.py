@@ -96,7 +96,7 @@ class StatusHandlers(Component):
             distrusted=name_nodes(peers.members, peers.reputations.distrusted),
             missed=peers.reputations.missed,
             vanished=peers.liveness.vanished().nodes,
-            refusing=name_nodes(peers.members, self._replication.sender.refusing()),
+            refusing=name_nodes(peers.members, await self._without_space()),
             keepers=name_nodes(peers.members, keepers, people=True),
             left=self._departure.left,
             slowed=name_slowed(peers.members),
@@ -109,6 +109,15 @@ class StatusHandlers(Component):
             shortest_bin=peers.features.shortest_bin(keepers),
             bucket=await self._describe_bucket(failure),
         ), ()
+
+    async def _without_space(self) -> set[NodeId]:
+        """Return the nodes that refused blocks for lack of space; also the full ones, if too few others take copies."""
+        refusing, placement = self._replication.sender.refusing(), self._replication.placement
+        if not (full := placement.full()):
+            return refusing
+        lines = await self._on_disk(self._state.copies.under_replicated_lines)
+        wanted_elsewhere = max((wanted - 1 for _, wanted, *_ in lines), default=0)
+        return refusing | full if len(placement.takers() - refusing) < wanted_elsewhere else refusing
 
     async def _describe_bucket(self, failure: CapsaError | None) -> q.BucketLine | None:
         if (bucket := self._storage.bucket) is None:

@@ -173,7 +173,9 @@ def _copies(report: StatusReport) -> str:
     """Say which copies are missing or offline, of the files that this home counts."""
     if has_misplaced_files(report.status.disk_failure or ""):
         return "not known until the node is restarted"
-    facts = ["some are missing ('capsa verify' names the files)"] if report.status.underreplicated else []
+    # The health status goes by needed data alone; a claim that nothing needs may lack copies.
+    are_missing = report.status.underreplicated and report.status.safety != "safe"
+    facts = ["some are missing ('capsa verify' names the files)"] if are_missing else []
     if report.away:
         nodes = count_of(len(report.away), "node with copies is", "nodes with copies are")
         facts.append(f"{nodes} offline{show_away(report.away)}")
