@@ -31,6 +31,7 @@ from capsa.client.snapshots import lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.series import newest_first
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
@@ -395,6 +396,27 @@ async def test_a_watched_folder_whose_newest_listing_is_lost_comes_back_from_the
         assert (await client.restore_backup("documents")).outdated
         await client.resume_backup("documents")
     assert (new.documents / "letter").read_bytes() == b"Monday"
+
+
+@pytest.mark.parametrize("twin", ["is forgotten", "stays"])
+async def test_resume_restores_the_snapshot_that_came_back_after_a_theft(house, twin):
+    laptop = await house.first(OFTEN)
+    laptop.write(letter=b"Monday", plan=b"Monday")
+    await laptop.night()
+    async with laptop.connected() as connection:
+        [whole] = await find_snapshots(connection)
+        for _ in range(2):  # so that what is left has a higher number than what comes back
+            async with snapshot_service(connection) as service:
+                await service.take_out([KeyRange.only("documents/plan")], await find_snapshots(connection))
+    new = await house.next("new", "laptop")
+    async with new.connected() as connection, snapshot_service(connection) as service:
+        cut = await find_snapshots(connection)
+        await service.revive(whole, None)
+        await service.forget(cut if twin == "is forgotten" else [])
+    async with new.client() as client:
+        assert (await client.restore_backup("documents")).complete
+        await client.restore_folder("documents", new.user / "out")
+    assert tree(new.documents) == tree(new.user / "out/documents") == tree(laptop.documents)
 
 
 async def test_files_that_failed_on_another_computer_are_named_beside_this_computers_own(house, monkeypatch):

@@ -99,7 +99,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018, 180276],
+    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018, 180276, 200059],
     ids=[
         "a superseded schedule is lost",
         "a schedule was released",
@@ -111,6 +111,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "an unreadable head follows a readable one within a second",
         "a deleted file has a version from a fork",
         "a full holder has the later copies of an old disk image",
+        "a lost computer's last backup turns up after the restore",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

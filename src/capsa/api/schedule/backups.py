@@ -30,7 +30,7 @@ from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.snapshots.lookup import StoredSnapshot, by_number
+from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.client.snapshots.settings import (
     find_recorded,
     is_record_released,
@@ -137,7 +137,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
 
 def _guessed(device: NodeId, snapshots: Sequence[StoredSnapshot]) -> SettingsRecord:
     """Return a record, never `written`, of the folders that a computer made snapshots of: capsa 0.2.0 stores none."""
-    keys = list(dict.fromkeys(one.prefix for one in reversed(snapshots) if one.device == device))[:FOLDERS_MAX]
+    keys = list(dict.fromkeys(one.prefix for one in reversed(snapshots) if one.maker == device))[:FOLDERS_MAX]
     folders = tuple(FolderRecord(f"~/{last_part(key)}", key) for key in keys)
     return SettingsRecord(VERSION, device, folders=folders)
 
@@ -189,10 +189,14 @@ class _Computers(Struct, frozen=True):
             yield FoundBackup(shown, folder, record, made)
 
     def _snapshots_of(self, device: NodeId) -> list[StoredSnapshot]:
-        """Return those of a computer, then those of its predecessors; its own by number, whatever its clock did."""
+        """Return those that a computer made, whatever its clock did, then those of its predecessors.
+
+        Another computer may have written them again since, as `bin restore --at` and compaction do.
+        """
         before = self.roster.predecessors(device)
-        own = sorted((one for one in self.snapshots if one.device == device), key=by_number)
-        return [*(one for one in self.snapshots if one.device in before), *own][::-1]
+        own = (one for one in self.snapshots if one.maker == device)
+        in_order = sorted(own, key=lambda one: (one.run.lamport if one.run else -1, one.number))
+        return [*(one for one in self.snapshots if one.maker in before), *in_order][::-1]
 
 
 def _refusal(key: str, target: Path, root: Path) -> str:

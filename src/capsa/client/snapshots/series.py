@@ -17,9 +17,13 @@ from capsa.core.snapshots.runs import Tally
 
 def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
     """Sort snapshots: those of runs in the order of these, whatever the clocks did; then others; then imported ones."""
-    return sorted(
-        snapshots, key=lambda one: (not one.imported, one.run.lamport if one.run else -1, one.created, one.number)
-    )[::-1]
+    return sorted(snapshots, key=_age)[::-1]
+
+
+def _age(snapshot: StoredSnapshot) -> tuple[int, ...]:
+    """Of two snapshots of one run, prefer the fuller: `bin restore --at` brought it back, and a thief cut the other."""
+    lamport, files = (snapshot.run.lamport, snapshot.record.files) if snapshot.run else (-1, 0)
+    return not snapshot.imported, lamport, snapshot.created, 0 if snapshot.imported else files, snapshot.number
 
 
 async def count_changes(before: Contents, now: Contents, folder: str, shown: Shown, *, verbose: bool = False) -> Tally:

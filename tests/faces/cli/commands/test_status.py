@@ -68,8 +68,8 @@ OPEN, LOCKED = KeysState(passphrase=False, unlocked=True), KeysState(passphrase=
 NOW = 1_767_400_000.5
 
 
-def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int) -> list[str]:
-    facts = FileFacts(reply, GradeSummary(Grade.SAFE, entries=1), NODE)
+def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int, worst=Grade.SAFE) -> list[str]:
+    facts = FileFacts(reply, GradeSummary(worst, entries=1), NODE)
     assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
     status = status_of(assessment, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
     return status_lines(StatusReport(status, keys, care, reply.away), width)
@@ -128,9 +128,13 @@ def test_a_status_names_whose_capsa_is_too_old() -> None:
 
 def test_a_status_names_the_holders_that_are_offline() -> None:
     away = (AwayLine(BEN.node, "Ben", 7200.0, 12),)
-    lines = lines_of(replace(FINE, away=away, underreplicated=2), CARED, LOCKED, 200)
+    lines = lines_of(replace(FINE, away=away, underreplicated=2), CARED, LOCKED, 200, Grade.SHORT)
     copies = "some are missing ('capsa verify' names the files); 1 node with copies is offline for 2 h (Ben)"
     assert f"  copies     {copies}" in lines
+
+
+def test_claims_that_nothing_needs_do_not_contradict_a_safe_status() -> None:
+    assert "  copies     complete" in lines_of(replace(FINE, underreplicated=2), CARED, LOCKED, 200)
 
 
 def test_a_status_tells_of_missing_copies_that_are_made() -> None:

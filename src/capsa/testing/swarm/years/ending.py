@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import random
+import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
+from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.run import BackupSummary
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
@@ -21,6 +23,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.health.diagnosis.findings import Level
 from capsa.core.health.files import SECOND_COPY, Safety
+from capsa.core.ids import format_id
 from capsa.errors import CapsaError
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
@@ -39,6 +42,7 @@ _LAG_SECONDS: Final = 3600.0
 """After which a node tells the owner's other computers that a backup works again."""
 _OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
 """Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
+_LATE_BACKUP: Final = re.compile(r"capsa restore FOLDER --at (\w+) -o DIR', then run 'capsa meant FOLDER")
 _LOSS_SHARE: Final = 0.2
 """Of the lives, how many end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
@@ -177,6 +181,18 @@ class Ending:
             if await cast.command(Command(home), _wanted_copies) == 1:
                 await self._upkeep.change_copies(Command(home), self._chance)
 
+    async def _fetch_late_backup_if_advised(self, home: str, advice: str) -> None:
+        """Restore a lost computer's backup that has turned up after an earlier one was restored, and acknowledge it."""
+        cast = self._cast
+        if not (named := _LATE_BACKUP.search(advice)):
+            return
+        listed = await cast.command(Command(home), list_snapshots)
+        lost = {format_id(cast.node(one)) for one in cast.revoked}
+        for snapshot in listed if isinstance(listed, list) else ():
+            if snapshot.id.startswith(named[1]) and snapshot.device in lost:
+                await self._restores.check(home, snapshot, Invariant.SNAPSHOTS_RESTORE)
+                await cast.command(Command(home), partial(confirm_changes, folder=snapshot.prefix))
+
     # --- what the plan destroyed
 
     async def _claim_again(self) -> str:
@@ -273,6 +289,7 @@ class Ending:
                 health = await self._verdicts.ask(home, locked=locked)
                 if health is None or health.safety is not Safety.SAFE:
                     await self._add_copy_if_advised(home, health.advice if health else "")
+                    await self._fetch_late_backup_if_advised(home, health.advice if health else "")
                     return f"with {'locked' if locked else 'open'} keys, {home} says {health!r}"
         return ""
 
