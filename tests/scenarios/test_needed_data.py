@@ -28,11 +28,11 @@ from capsa.api.members.revoke import revoke
 from capsa.api.publications.sharing import share
 from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
-from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.create import make_snapshot, snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.client.copies.replication import ask_summary
+from capsa.client.copies.replication import ask_replication, ask_summary
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
 from capsa.client.puts.jobs import PutOptions, ignore_progress
@@ -51,6 +51,7 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
+from capsa.core.snapshots.runs import PINNED
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.node.blocks.pause import Pause
 from capsa.node.copies.releases import PendingReleases
@@ -323,6 +324,31 @@ def test_a_holder_that_announces_that_it_is_full_is_named_and_not_waited_for(amo
         assert loop_time() - began < 60  # simulated seconds; the longest wait for copies is 120
         health = await net.health()
         assert "no more room" in health.sentence and "To free space" in health.advice
+
+
+@pytest.mark.parametrize("update", ["its copies are counted", full("it is pinned")])
+def test_a_snapshot_stays_readable_at_a_full_holder_when_its_record_is_updated(among, update):
+    @among()
+    async def story(net):
+        net.write(thesis=30_000)
+        if update == "its copies are counted":
+            await net.switch_off("ben")
+        copied = (await net.back_up()).snapshot.id
+        if update == "its copies are counted":
+            await net.switch_on("ben")
+        await net.switch_off("ben")
+        net.circle.change("ben", capacity=1000)
+        net.write(thesis=40_000)
+
+        async def pin(home):
+            async with snapshot_service(home) as service:
+                await service.rename(await find_snapshots(home), PINNED)
+
+        await (net.at("ann", pin) if update == "it is pinned" else net.back_up())
+        await net.switch_on("ben")
+        [record] = (one.entry for one in await net.at("ann", find_snapshots) if one.id == copied)
+        found = await net.at("ann", lambda home: ask_replication(home.link, [record.claim]))
+        assert found[record.claim].remote == 1
 
 
 @pytest.mark.parametrize("name", ["thesis", full("film.mov")])

@@ -18,7 +18,7 @@ from capsa.client.puts.jobs import Job
 from capsa.client.puts.sources import Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.claims import counted_claims
+from capsa.core.claims import counted_claims, page_claim
 from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
 from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
@@ -82,11 +82,14 @@ class Journal:
 
     # --- puts under way
 
-    async def open(self, jobs: Sequence[Job], *, private: bool, counted: bool = False) -> list[OpenPut]:
+    async def open(
+        self, jobs: Sequence[Job], *, private: bool, counted: bool = False, as_pages: bool = False
+    ) -> list[OpenPut]:
         """Note puts before their first block is sent, so that their claims are released if they never end.
 
         Each put has a new claim id. A repeat of a `private` one gets the same secret, so that nothing is sent twice. A
         private put and another of the same key are independent. The ids may be `counted` from one random one.
+        With `as_pages`, they are marked like those of catalog pages, which full holders accept.
         """
         names = tuple(self._put_name(job.key, private) for job in jobs)
         once = tuple(name for name, job in zip(names, jobs, strict=True) if not job.repeatable)
@@ -95,6 +98,7 @@ class Journal:
         claims = tuple(
             islice(counted_claims(self._new_claim()), len(jobs)) if counted else (self._new_claim() for _ in jobs)
         )
+        claims = tuple(map(page_claim, claims)) if as_pages else claims
         drawn = [seal_secret(self._keys, claim, self._entropy.take(SECRET_SIZE)) for claim in claims if private]
         kept = await self._link.ask(OpenPuts(names, claims, tuple(drawn)), PutsOpened)
         if not private:

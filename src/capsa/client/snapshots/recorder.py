@@ -70,18 +70,31 @@ class SnapshotFiles:
         """
         keyed = {before.entry.key if before else _key_of(record): record for record, before in records}
         seen = {before.entry.key: before.dots for _, before in records if before}
-        new, withheld = await self.write_files({key: (one.created, one.encode()) for key, one in keyed.items()}, seen)
+        files = {key: (one.created, one.encode()) for key, one in keyed.items()}
+        writes_whole = any(record.state is SnapshotState.WHOLE for record, _ in records)
+        replaces_whole = any(before and before.record.state is SnapshotState.WHOLE for _, before in records)
+        new, withheld = await self.write_files(files, seen, replaces_needed=writes_whole and replaces_whole)
         return [StoredSnapshot(new[key], record) for key, record in keyed.items() if key in new], withheld
 
     async def write_files(
-        self, files: Mapping[str, tuple[int, bytes]], seen: Mapping[str, frozenset[Dot]]
+        self,
+        files: Mapping[str, tuple[int, bytes]],
+        seen: Mapping[str, frozenset[Dot]],
+        *,
+        replaces_needed: bool = False,
     ) -> tuple[dict[str, VersionEntry], bool]:
-        """Write files, each a time and its content, in place of the entries that were `seen`; as `write_all`."""
+        """Write files, each a time and its content, in place of the entries that were `seen`; as `write_all`.
+
+        A file that `replaces_needed` data is claimed like a catalog page. A full holder accepts the new catalog, so it
+        must also accept the file that this catalog names instead of the one that the holder has.
+        """
         recorder, owner = self._recorder, self._recorder.owner
         keys = list(files)
         roots = [_root(key, *files[key]) for key in keys]
         pages = [seal_page(owner.keys.convergence, root) for root in roots]
-        openings = await self._journal.open([Job(key, _unread) for key in keys], private=False)
+        openings = await self._journal.open(
+            [Job(key, _unread) for key in keys], private=False, as_pages=replaces_needed
+        )
         claimed = zip(pages, openings, strict=True)
         await recorder.store_pages([NewPage(page.id, page.block, opening.claim) for page, opening in claimed])
         entries = [

@@ -67,7 +67,9 @@ async def write_settings_record(files: Files, record: SettingsRecord) -> None:
         raise RefusedError("capsa.toml is too long to be stored.", "Move patterns of 'exclude' to .capsaignore files.")
     earlier = frozenset(entry.dot for entry in (await (await files.catalog.contents()).look_up(key)).snapshots)
     writer = SnapshotFiles(files.recorder, files.journal)
-    await writer.write_files({key: (record.written, content)}, {key: earlier} if earlier else {})
+    await writer.write_files(
+        {key: (record.written, content)}, {key: earlier} if earlier else {}, replaces_needed=bool(earlier)
+    )
 
 
 def _key_of(device: NodeId) -> str:
