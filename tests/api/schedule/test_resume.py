@@ -26,6 +26,7 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.file_warnings import acknowledge_file_warnings, check_file_warnings, note_file_warnings
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.catalog.contents import Contents
+from capsa.client.copies.verification import CopyVerifier
 from capsa.client.link import HomeLink
 from capsa.client.snapshots import lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
@@ -33,6 +34,7 @@ from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.copies import Finding, Verified, Verify
+from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
@@ -417,6 +419,24 @@ async def test_resume_restores_the_snapshot_that_came_back_after_a_theft(house, 
         assert (await client.restore_backup("documents")).complete
         await client.restore_folder("documents", new.user / "out")
     assert tree(new.documents) == tree(new.user / "out/documents") == tree(laptop.documents)
+
+
+async def test_a_version_that_can_be_fetched_is_not_removed_although_no_holder_has_its_claim(house, monkeypatch):
+    laptop = await house.first(OFTEN)
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    async with laptop.client() as client:
+        await client.write("documents/letter", b"Tuesday", new_version=True)
+    new, real = await house.next("new", "laptop"), CopyVerifier.verify_versions
+
+    async def without_copies(verifier, batch):
+        return [replace(one, copies=CopyStatus(0, 2)) for one in await real(verifier, batch)]
+
+    monkeypatch.setattr(CopyVerifier, "verify_versions", without_copies)
+    async with new.client() as client:
+        await client.restore_backup("documents")
+        await client.resume_backup("documents")
+        assert await client.read("documents/letter", at="interrupted") == b"Tuesday"
 
 
 async def test_files_that_failed_on_another_computer_are_named_beside_this_computers_own(house, monkeypatch):

@@ -99,7 +99,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018, 180276, 200059, 210125],
+    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018, 180276, 200059, 210125, 220498],
     ids=[
         "a superseded schedule is lost",
         "a schedule was released",
@@ -113,6 +113,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "a full holder has the later copies of an old disk image",
         "a lost computer's last backup turns up after the restore",
         "a snapshot's record is updated while its holder is full",
+        "a lost computer's block reached a holder without its claim",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

@@ -206,8 +206,17 @@ async def find_readable(
     return None
 
 
-def _is_readable(verified: VerifiedVersion) -> bool:
-    return not verified.lost and verified.copies.durable > verified.copies.offline
+def _is_readable(verified: VerifiedVersion, *, all_answer: bool = False) -> bool:
+    """Whether a version can be read now.
+
+    A block that reached a holder ahead of its claim counts as no copy, but it can be fetched. If all members answer,
+    the verification has tried that for every block without a copy.
+    """
+    return not verified.lost and (all_answer or verified.copies.durable > verified.copies.offline)
+
+
+async def _do_all_members_answer(connection: HomeConnection) -> bool:
+    return (await ask_status(connection.link)).alive >= len((await connection.roster()).nodes) - 1
 
 
 def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
@@ -287,12 +296,13 @@ async def find_later(connection: HomeConnection, key: str, before: Contents | No
                     folders.add(found.key)
                 yield found.after
 
+    all_answer = await _do_all_members_answer(connection)
     async for verified in verifier.verify(versions()):
-        if _is_readable(verified):
+        if _is_readable(verified, all_answer=all_answer and not verifier.away):
             if verified.key not in folders:
                 later.readable += 1
                 later.first = [*later.first, verified.key][:NAMED_MAX]
             del later.lost[verified.key]
-    if later.lost and not verifier.away:
-        later.certain = (await ask_status(connection.link)).alive >= len((await connection.roster()).nodes) - 1
+    if later.lost and all_answer and not verifier.away:
+        later.certain = await _do_all_members_answer(connection)
     return later
