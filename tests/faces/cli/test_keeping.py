@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.schedule.status import KeptRecords, announce_watch, write_records, write_troubles
+from capsa.api.schedule.status import KeptRecords, announce_watch, request_run, write_records, write_troubles
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.schedule import FolderHistory
 from capsa.faces.cli import main
@@ -83,8 +83,10 @@ def test_a_watched_folder_waits_while_the_keys_are_locked(tmp_path: Path, photos
 
 def test_a_running_node_keeps_the_folders_that_its_settings_name(home: Path, photos: Path) -> None:
     (home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{photos}"\nwatch = true\n')
+    request_run(home, "photos")  # so that the first run does not wait for quiet, which lengthens the pause after it
     with NodeProcess.started(home, "--listen", "none", "--http", "off"):
-        until(lambda: keys(home) == ["photos/sea"])
+        until(lambda: run_well(home, "status").last["kept"][0]["last"])  # else the first run might find the next file
+        assert keys(home) == ["photos/sea"]
         (photos / "hill").write_text("a hill")
         until(lambda: keys(home) == ["photos/hill", "photos/sea"])
         [kept] = run_well(home, "status").last["kept"]
