@@ -55,6 +55,8 @@ class ChosenBackup(Struct):
     """How many files a watched folder stored after the snapshot."""
     checkpoint: int = 0
     """The Lamport time up to which these later files are included."""
+    left_out: tuple[str, ...] = ()
+    """The first files that a watched folder stored after its last checkpoint. They are not included."""
     is_truncated: bool = False
     """Whether a part of the snapshot's list of files is lost."""
 
@@ -65,6 +67,13 @@ class ChosenBackup(Struct):
         if later:
             self.contents = open_entries(connection.link, later, self.contents)
             self.later, self.checkpoint = sum(not one.is_folder_metadata for one in later), checkpoint
+
+    async def note_left_out(self, connection: HomeConnection, key: str) -> None:
+        """Note the files under a key that were stored after the last checkpoint, once the later files are added."""
+        assert self.snapshot is not None
+        now = (await connection.contents()).lamport
+        found = await find_later_files(connection, self.contents, self.snapshot, key, now)
+        self.left_out = tuple(one.key for one in found if not one.is_folder_metadata)[:NAMED_MAX]
 
     @property
     def damage(self) -> str:
@@ -103,8 +112,9 @@ async def choose_backup(
     for place, snapshot in enumerate(ranked):
         chosen = ChosenBackup(snapshot, open_snapshot(connection.link, snapshot), ranked[place + 1 :])
         try:
-            if not place:
-                await chosen.add_later_files(connection, key, await find_checkpoint(connection, snapshot))
+            if not place and (checkpoint := await find_checkpoint(connection, snapshot)):
+                await chosen.add_later_files(connection, key, checkpoint)
+                await chosen.note_left_out(connection, key)
             if not await _has(chosen.contents, key):
                 continue
         except UnreachableError as error:
@@ -225,6 +235,14 @@ def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
         *(f"{key} was not read in full for this backup, so its content may be older or missing." for key in unread),
         *(f"{key} changed while this backup read it, so it may be inconsistent." for key in changing),
     ]
+
+
+def describe_left_out(keys: Sequence[str]) -> str:
+    """Say what `ChosenBackup.left_out` means."""
+    return (
+        f"Newer versions of some files are not restored: {', '.join(keys)}. They were stored after the last finished"
+        " run, by a run that did not finish, by hand, or by capsa 0.3.0. 'capsa get -r' fetches them."
+    )
 
 
 def describe_unreadable(newer: StoredSnapshot) -> str:

@@ -110,6 +110,8 @@ class RestoreSummary(Struct):
     """The newest backup that can be read in full, if this one cannot."""
     unmatched: tuple[str, ...] = ()
     """The patterns that match nothing in the backup, and no extra file."""
+    left_out: tuple[str, ...] = ()
+    """The first files of a watched folder that have a newer version, which no finished run is known to have stored."""
 
     @property
     def complete(self) -> bool:
@@ -239,6 +241,7 @@ async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: Rest
 
 def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary) -> None:
     done.later, done.newer = backup.later, Snapshot.of(backup.newer) if backup.newer else None
+    done.left_out = backup.left_out
     if backup.snapshot:
         done.snapshot = snapshot = Snapshot.of(backup.snapshot)
         done.unread, done.changing = snapshot.unread, snapshot.changing

@@ -180,7 +180,7 @@ class RunSnapshot:
         borders, listed = self._sources.borders, self._sources.exclusions.listed
         tags = [tag for tag in borders.tags if tag != CACHE_TAG]
         top, has_filters = str(absolute(self._path)), bool(listed or tags or borders.size_max is not None)
-        filters = RunFilters(os.fsencode(top), encode_texts(listed), encode_texts(tags), borders.size_max)
+        filters = RunFilters(os.fsencode(top), encode_texts(listed), tuple(map(_encode_tag, tags)), borders.size_max)
         fits = first_few(texts := (*patterns, *listed, *tags, top)) == texts
         return RunRecord(
             b"" if self._sources.streams else portable(self._path),
@@ -249,3 +249,11 @@ class RunSnapshot:
     def _listing(self) -> Contents:
         link = self._connection.link
         return open_snapshot(link, self.before) if self.before else Contents(link, {})
+
+
+def _encode_tag(tag: str) -> bytes:
+    """Return the bytes of a tag as they are on the disk; in UTF-8 if no name can have it in this locale."""
+    try:
+        return os.fsencode(tag)
+    except UnicodeEncodeError:
+        return encode_texts([tag])[0]

@@ -97,8 +97,8 @@ def first_few(texts: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str
 class Tally(Struct):
     """How a folder differs from its last snapshot, which showed so many `files`.
 
-    `touched` ones have the same content, but other attributes or another time. So many versions are current in the
-    catalog, but `unshown` by the next snapshot.
+    `touched` ones have the same content, but other attributes or another time. `unshown` counts the versions that are
+    current in the catalog, but that the next snapshot does not show.
     """
 
     files: int = 0

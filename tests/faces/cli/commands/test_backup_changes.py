@@ -11,6 +11,7 @@ from unittest import mock
 import pytest
 
 from capsa.api.backup import run as backup_run
+from capsa.api.files import run_snapshot
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
@@ -202,6 +203,25 @@ def test_a_change_in_a_watched_folder_that_was_undone_is_not_restored(ann, monke
     assert [night(ann).snapshot for _ in range(2)] == [True, False]
     ann.restore("docs", "--into", "out")
     assert read("out") == read(ann.docs)
+
+
+def test_a_restore_names_what_a_watched_folder_stored_without_a_checkpoint(ann, monkeypatch):
+    monkeypatch.setenv("HOME", str(ann.folder))
+    ann.backup("--watch")
+    write(ann.docs, {"b": "finished"})
+    store_changes(ann)
+    write(ann.docs, {"a": "later"})
+    with monkeypatch.context() as patch:  # as capsa 0.3.0, which writes none
+        patch.setattr("capsa.api.files.run_snapshot.RunSnapshot.checkpoint", mock.AsyncMock())
+        store_changes(ann)
+    outcome = ann("restore", "docs", "--into", "out", "--quiet")
+    assert outcome.last["restore"]["left_out"] == ["docs/a"] and "not restored: docs/a." in outcome.stderr
+    assert (read("out")["a"], read("out")["b"]) == ("a", "finished")
+
+
+def test_a_tag_is_recorded_with_the_bytes_of_its_name_on_the_disk(monkeypatch):
+    monkeypatch.setattr(os, "fsencode", lambda text: text.encode("latin-1"))
+    assert [run_snapshot._encode_tag(tag) for tag in ("caf\u00e9", "\u6587")] == [b"caf\xe9", "\u6587".encode()]
 
 
 def test_a_backup_leaves_access_times_alone_and_reads_no_holes(ann, monkeypatch):

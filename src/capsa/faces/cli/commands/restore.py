@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.backup.choice import describe_flaws, describe_readable, describe_unasked
+from capsa.api.backup.choice import describe_flaws, describe_left_out, describe_readable, describe_unasked
 from capsa.api.backup.restore import SAVED, dismiss_restore, restore_folder
 from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
 from capsa.api.backup.restore_tar import restore_as_tar
@@ -245,6 +245,8 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     elif plan.newer:
         why = "cannot be read" if plan.newer.unreadable else "does not have it"
         screen.warn(f"{plan.key} is of an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
+    if plan.left_out:
+        screen.warn(describe_left_out(plan.left_out))
     if plan.later:
         notes.append(f"This includes {count_of(plan.later, 'file')} that the watched folder stored since.")
     if plan.unasked:
