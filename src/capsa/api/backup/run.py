@@ -39,7 +39,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.client.batches import abatched
 from capsa.client.copies.replication import glance_at_summary
@@ -166,6 +166,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
         try:
             await run_hook(before, "before", facts, order.on_wait)
             done = await _run(connection, order)
+            await _repair_late_damage(connection, order, done)
         except CapsaError as error:
             failure = error
             raise
@@ -197,6 +198,22 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
         has_history = any(one.key == rule.key for one in settings_or_defaults(root).scheduled)  # which has its failures
         note_file_warnings(root, rule.key, done.changing, findings.failed if findings and not has_history else ())
     return done
+
+
+async def _repair_late_damage(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
+    """Run once more if the new snapshot has turned out to be damaged, as when the compaction after it found rot."""
+    if done.snapshot is None or done.failed or not (await glance_at_summary(connection.link)).suspects_loss:
+        return
+    if not (checked := await check_snapshot(connection, done.snapshot)).damaged:
+        return
+    again = await _run(connection, BackupOrder(order.rule, order.by_hand, meant=order.meant))
+    done.snapshot, done.copies, done.full = again.snapshot or checked, again.copies, again.full
+    done.failed, done.failure = again.failed, again.failure
+    done.repaired |= again.repaired
+    done.sent += again.sent
+    done.forgotten += again.forgotten
+    if done.snapshot.damaged and not done.failed:
+        done.failed, done.failure = 1, _DAMAGED
 
 
 async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:
