@@ -233,7 +233,38 @@ def test_a_whole_branch_is_continued_when_the_pages_of_a_higher_one_are_lost() -
         await circle.met("ann", *OTHERS)
         await asyncio.sleep(60)
         await circle.put("ann", {"later": b"3"})
-        assert (await agree(circle, "ann", "desk")).keys() == {"common", "ended", "alone", "later"}
+        assert (await agree(circle, "ann", "desk")).keys() == {"common", "ended", "one", "alone", "later"}
+
+    simulate(main, 0)
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("offline", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_an_old_disk_image_gets_the_last_complete_catalog_when_full_holders_refused_the_newest(offline) -> None:
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann", "ben"], copies=1)
+        await circle.gather()
+        await circle.put("ann", {"common": b"common"})
+        await circle.host("ann").stop()
+        image = copy_disk(world, circle.host("ann").disk)
+        circle.start("ann")
+        await circle.met()
+        for name in ("one", "two"):
+            await circle.put("ann", {name: b"1"})
+        await circle.host("ben").stop()
+        circle.change("ben", capacity=1, has_page_allowance=False)
+        circle.start("ben")
+        await circle.met()
+        await circle.put("ann", {"refused": b"2"})
+        await circle.host("ann").stop()
+        circle.host("ann").disk = image
+        if offline:
+            await use(circle, world, image, {"alone": b"3"}, alone=True)
+        circle.start("ann")
+        await circle.met()
+        await asyncio.sleep(60)
+        await circle.put("ann", {"later": b"4"})
+        assert (await listed(circle, "ann")).keys() == {"common", "one", "two", "later", *["alone"] * offline}
 
     simulate(main, 0)
 

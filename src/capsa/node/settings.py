@@ -118,6 +118,8 @@ class NodeConfig:
     batch_rate: int = BATCH_RATE
     page_size: int = PAGE_BLOCK_SIZE_MAX
     """Bytes of the largest page of a file, as a block: offloading leaves those at home."""
+    has_page_allowance: bool = True
+    """Whether catalog pages are taken beyond the limits. Without that, a simulated node acts like one of 0.2.0."""
     repair_share: float = REPAIR_PERCENT / 100
     """The part of the time in which the line may be used to make lost copies again."""
     packs: bool | None = None

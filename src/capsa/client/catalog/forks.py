@@ -42,8 +42,13 @@ def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
 
 
 def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
-    """Return the heads of the chains that this home has left, as far as their entries are still to be copied."""
-    return [head for head in before.all_heads if head.device in ended and not is_closed(head)]
+    """Return the heads of the chains that this home has left, as far as their entries are still to be copied.
+
+    The head that a newest one falls back on comes first, since its pages may be released once that one is copied.
+    """
+    fallbacks = {head.complete for head in before.newest.values()}
+    heads = (head for head in before.all_heads if head.device in ended and not is_closed(head))
+    return sorted(heads, key=lambda head: head.ref not in fallbacks)
 
 
 async def take_over_branch(

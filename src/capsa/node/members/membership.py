@@ -14,7 +14,7 @@ from typing import Final, ParamSpec
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.core.catalog.chains import leaves
+from capsa.core.catalog.chains import is_closed, leaves
 from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -188,7 +188,8 @@ class Members(Component):
         """Return the newest head of each of our owner's devices.
 
         In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
-        forked, there are several of one device: the older ones may have entries that the newest has not.
+        forked, there are several of one device: the older ones may have entries that the newest has not. Among these
+        is the last complete head before the newest, whose own pages may have been on the overwritten disk alone.
         """
         known = {head.digest: head for head in self.gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
@@ -197,6 +198,9 @@ class Members(Component):
         read = {head.digest: head for head in self.chain.own.branches}
         read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
         read |= {head.digest: head for head in best.values()}
+        left = {*self.chain.own.ended, *(head.device for head in self.chain.own.others)}
+        complete = [one.complete for one in best.values() if one.device in left and not is_closed(one)]
+        read |= {ref.digest: known[ref.digest] for ref in complete if ref and ref.digest in known}
         found = sorted(read.values(), key=lambda head: (head.device, head.sequence, head.digest))
         return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
 

@@ -62,6 +62,8 @@ class PageAllowance(Component):
 
     async def _charge(self, owner: OwnerId, sizes: dict[bytes, int], refusal: NoSpaceError) -> None:
         """Count blocks or parts, by their ids, before they are stored: a crash between must not hide them."""
+        if not self._config.has_page_allowance:
+            raise refusal
         key = _KEY + owner.hex()
         kept = await self._on_disk(self._state.value, key)
         taken = dict(decode(_Kept, kept, size_max=_KEPT_SIZE_MAX).sizes) if kept else {}
