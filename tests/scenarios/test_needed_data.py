@@ -351,6 +351,31 @@ def test_a_snapshot_stays_readable_at_a_full_holder_when_its_record_is_updated(a
         assert found[record.claim].remote == 1
 
 
+@pytest.mark.parametrize("unchanged_runs", [0, full(1)])
+def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_the_catalog(among, unchanged_runs):
+    @among(has_page_allowance=False)
+    async def story(net):
+        net.write(thesis=30_000)
+        await net.switch_off("ben")
+        copied = (await net.back_up()).snapshot.id
+        await net.switch_on("ben")
+        await net.switch_off("ben")
+        net.circle.change("ben", capacity=1000)
+        await net.switch_on("ben")
+        for _ in range(unchanged_runs):  # the first run records that the snapshot has its copies now
+            await net.back_up(forget=LAST)
+        for size in (40_000, 50_000):
+            net.write(thesis=size)
+            last = (await net.back_up(forget=LAST)).snapshot.id
+            net.pass_days(10)
+        assert list(await net.snapshots()) == [copied, last]
+        await net.held_by_ben()
+        await net.switch_off("ann")
+        await net.add("laptop", of="ann")
+        await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
+        assert _read(net.folder / "back/docs") == net.shown[copied]
+
+
 @pytest.mark.parametrize("name", ["thesis", full("film.mov")])
 def test_no_rule_ends_a_shared_cap(among, name):
     @among()
@@ -567,6 +592,24 @@ def test_a_backup_that_finds_a_loss_by_itself_repairs_earlier_snapshots_and_the_
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("by_hand", [True, full(False)])
+def test_a_backup_repairs_the_loss_that_is_found_after_its_snapshot_was_made(among, monkeypatch, by_hand):
+    @among()
+    async def story(net):
+        async def read_the_pack(home):  # as a compaction does
+            with suppress(NotFoundError):
+                await home.link.fetch(pack)
+
+        net.write(thesis=30_000)
+        await net.back_up()
+        await net.rot(pack := (await net.version("thesis")).root)
+        monkeypatch.setattr("capsa.api.backup.run.compact_if_due", read_the_pack)
+        net.write(note=3000)
+        done = await net.back_up(by_hand=by_hand, forget=LAST)
+        assert (done.failed, done.new) == (0, 1) and not await net.damaged()
+        await net.check_restores()
+
+
 def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch):
     monkeypatch.setattr(verdict, "_QUICK_ENTRIES_MAX", 1)
 

@@ -64,6 +64,20 @@ class Replaced(Struct, frozen=True):
     successor: ClaimId
 
 
+class RecordUpdate(Struct, frozen=True):
+    """New records of snapshots or schedules, and the claims of the needed ones that they replace.
+
+    They count as pages of the catalog. So a head is complete only when the new records have their copies, and the old
+    ones are kept for as long as other computers may fall back on a head that names them.
+    """
+
+    written: Sequence[NewPage] = ()
+    replaced: Sequence[ClaimId] = ()
+
+
+_NO_RECORDS: Final = RecordUpdate()
+
+
 class HeadSpread(Struct, frozen=True):
     """How many nodes know of a new head's entries, including the home, and whether its releases are withheld.
 
@@ -248,6 +262,7 @@ class CatalogTransaction:
         ended: Sequence[ClaimId] = (),
         superseded: Sequence[Replaced] = (),
         retired: Sequence[Replaced] = (),
+        records: RecordUpdate = _NO_RECORDS,
         renewing: bool = False,
         cargo: Cargo | None = None,
         more_follow: bool = False,
@@ -274,7 +289,7 @@ class CatalogTransaction:
         # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
         await self._recorder.retire(retired)
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
-        return await self._publish(entries, shares, ended, superseded, cargo=cargo, more_follow=more_follow)
+        return await self._publish(entries, shares, ended, superseded, records, cargo=cargo, more_follow=more_follow)
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.
@@ -302,6 +317,7 @@ class CatalogTransaction:
         shares: Sequence[TakenOver],
         ended: Sequence[ClaimId] = (),
         superseded: Sequence[Replaced] = (),
+        records: RecordUpdate = _NO_RECORDS,
         *,
         may_use_reserve: bool = True,
         cargo: Cargo | None = None,
@@ -310,14 +326,15 @@ class CatalogTransaction:
         recorder, owner = self._recorder, self._recorder.owner
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
-        copies = await self._recorder.store_pages(update.pages, may_use_reserve=may_use_reserve, cargo=cargo)
+        written = [*records.written, *update.pages]
+        copies = await self._recorder.store_pages(written, may_use_reserve=may_use_reserve, cargo=cargo)
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(ended)
         if complete:  # else others may fall back to an earlier head
             claims += [one.claim for one in superseded]
         else:
             await recorder.retire(superseded)
-        replaced = [page.claim for page in update.replaced]
+        replaced = [*records.replaced, *(page.claim for page in update.replaced)]
         if claims or not (more_follow and self._can_wait(replaced)):
             if complete:
                 claims, replaced = [*claims, *replaced], []
@@ -328,7 +345,7 @@ class CatalogTransaction:
             tuple(entry.claim for entry in entries if isinstance(entry, VersionEntry)),
             complete,
             tuple(recorder.releases(claims)),
-            written=tuple(page.claim for page in update.pages),
+            written=tuple(page.claim for page in written),
             replaced=tuple(replaced),
             folds=tuple(folds),
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
+from itertools import chain
 from typing import Final
 
 from capsa.client.batches import abatched
@@ -61,10 +62,26 @@ class Grading:
         for need in lost:
             self._damaged |= need.snapshots
             certain.add(need.claim)
-        for need, replication in short:
+        for need, replication in await self._with_earlier_records(short):
             if not replication.is_complete and (need.claim not in certain or need.claim == UNCLAIMED):
                 self._short[replication.remote] |= need.snapshots
                 self.is_exact &= replication.exact
+
+    async def _with_earlier_records(self, short: Sequence[tuple[Need, Replication]]) -> list[tuple[Need, Replication]]:
+        """Count for each snapshot's record the copies of an earlier one, if that is still claimed and has more.
+
+        A holder that refused the new record has also refused the catalog that names it, and keeps the old ones.
+        """
+        records = [need.record.key for need, _ in short if need.record]
+        views = await self._needed.contents.look_up_all(records)
+        claims = {key: [one.claim for one in view.removed_snapshots] for key, view in views.items()}
+        found = await ask_replication(self._needed.link, chain.from_iterable(claims.values()))
+
+        def best(need: Need, newest: Replication) -> Replication:
+            earlier = [found[claim] for claim in claims[need.record.key]] if need.record else []
+            return max((newest, *(one for one in earlier if one.claimed)), key=lambda one: one.remote)
+
+        return [(need, best(need, replication)) for need, replication in short]
 
     @property
     def damaged(self) -> list[StoredSnapshot]:

@@ -60,6 +60,12 @@ class Need(Struct, frozen=True, gc=False):
         return self.entry if isinstance(self.entry, VersionEntry) and not self.entry.is_snapshot else None
 
     @property
+    def record(self) -> VersionEntry | None:
+        """Return the small file that stands for a snapshot, if it is that."""
+        entry = self.entry
+        return entry if isinstance(entry, VersionEntry) and entry.is_snapshot and self.snapshots else None
+
+    @property
     def is_schedule(self) -> bool:
         """Whether it is the record of what a computer backs up."""
         return isinstance(self.entry, VersionEntry) and self.entry.is_snapshot and not self.snapshots

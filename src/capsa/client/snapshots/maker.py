@@ -19,7 +19,7 @@ from capsa.client.catalog.recorder import Recorder
 from capsa.client.copies.replication import find_irreplaceable, glance_at_summary
 from capsa.client.files.blocks import blocks_of
 from capsa.client.puts.file_writer import Files
-from capsa.client.snapshots.forget import Forgetter
+from capsa.client.snapshots.forget import TOGETHER, Forgetter
 from capsa.client.snapshots.listings import (
     Notes,
     Shown,
@@ -33,6 +33,7 @@ from capsa.client.snapshots.listings import (
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.pages import ListingPages
 from capsa.client.snapshots.recorder import SnapshotFiles
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import attributes_of, describe
@@ -283,7 +284,8 @@ class SnapshotService:
         changed = [(new.record, old) for new, old in both if new != old and old.name != SHARED]
         if not changed:
             return found
-        await self._files.write_all(changed)
+        for some in batched(changed, TOGETHER):
+            await self._files.write_all(some)
         return await self._find_own(await self._recorder.contents())
 
     async def _find_own(self, contents: Contents) -> list[StoredSnapshot]:

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder, RecordUpdate
 from capsa.client.catalog.writer import UNPLACED
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.journal import Journal
@@ -85,8 +85,8 @@ class SnapshotFiles:
     ) -> tuple[dict[str, VersionEntry], bool]:
         """Write files, each a time and its content, in place of the entries that were `seen`; as `write_all`.
 
-        A file that `replaces_needed` data is claimed like a catalog page. A full holder accepts the new catalog, so it
-        must also accept the file that this catalog names instead of the one that the holder has.
+        A file that `replaces_needed` data is treated like a catalog page. A full holder then either accepts it along
+        with the new catalog, or keeps the old file along with the old catalog.
         """
         recorder, owner = self._recorder, self._recorder.owner
         keys = list(files)
@@ -95,8 +95,9 @@ class SnapshotFiles:
         openings = await self._journal.open(
             [Job(key, _unread) for key in keys], private=False, as_pages=replaces_needed
         )
-        claimed = zip(pages, openings, strict=True)
-        await recorder.store_pages([NewPage(page.id, page.block, opening.claim) for page, opening in claimed])
+        claimed = [NewPage(page.id, page.block, opening.claim) for page, opening in zip(pages, openings, strict=True)]
+        if not replaces_needed:
+            await recorder.store_pages(claimed)
         entries = [
             VersionEntry(
                 key=key,
@@ -128,7 +129,9 @@ class SnapshotFiles:
                 replace(entry, dot=transaction.dot(index), lamport=transaction.lamport)
                 for index, entry in enumerate(entry for entry in entries if old.get(entry.key, True))
             ]
-            return {entry.key: entry for entry in new}, await _publish(transaction, new, old)
+            named = {entry.claim for entry in new}
+            as_pages = [page for page in claimed if replaces_needed and page.claim in named]
+            return {entry.key: entry for entry in new}, await _publish(transaction, new, old, as_pages)
 
         new, withheld = await recorder.transact(add)
         unused = [entry.claim for entry in entries if entry.key not in new]
@@ -154,17 +157,24 @@ async def _there(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[s
 
 
 async def _publish(
-    transaction: CatalogTransaction, new: Sequence[Entry], old: Mapping[str, Sequence[VersionEntry]]
+    transaction: CatalogTransaction,
+    new: Sequence[Entry],
+    old: Mapping[str, Sequence[VersionEntry]],
+    as_pages: Sequence[NewPage] = (),
 ) -> bool:
-    """Publish new files in place of old ones; return whether no other node has the head."""
+    """Publish new files in place of old ones; return whether no other node has the head.
+
+    The new files are stored already, or are given `as_pages` to be stored with those of the catalog.
+    """
     removals = [
         RemovalEntry(key, transaction.dot(index), transaction.lamport, tuple(sorted({entry.dot for entry in some})))
         for index, (key, some) in enumerate(((key, some) for key, some in old.items() if some), start=len(new))
     ]
     if not new and not removals:
         return False
-    ended = [entry.claim for some in old.values() for entry in some]
-    return (await transaction.publish([*new, *removals], ended=ended, renewing=True)).withheld
+    claims = [entry.claim for some in old.values() for entry in some]
+    ended, records = ([], RecordUpdate(as_pages, claims)) if as_pages else (claims, RecordUpdate())
+    return (await transaction.publish([*new, *removals], ended=ended, records=records, renewing=True)).withheld
 
 
 def _key_of(record: SnapshotRecord) -> str:

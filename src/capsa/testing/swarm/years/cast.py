@@ -195,6 +195,7 @@ class Cast(Machines):
             member = dataclasses.replace(member, make_node=partial(member.make_node, bucket=bucket))
         self.circle.add(member)
         self.circle.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
+        self.circle.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
         if member.config.bootstrap:  # a card or an invite has more addresses than one
             known = (
                 address for home in self.members if home != name for address in self.circle.members[home].config.listen

@@ -132,6 +132,7 @@ class Feature(StrEnum):
     OLD_FILES = "files are older than a minute"
     PACKED_FILES = "most files are large enough for packs"
     SPARSE_PACKS = "one file outlives the others in its pack"
+    NO_ALLOWANCE = "full friends also refuse catalog pages"
 
 
 MUST_HAPPEN: Final = (*Does, *Seen)
@@ -149,6 +150,7 @@ _FEATURE_SHARES: Final = {
     Feature.OLD_FILES: 0.8,
     Feature.PACKED_FILES: 0.85,
 }
+_NO_ALLOWANCE_SHARE: Final = 0.25
 _EPISODES: Final = (
     (Does.NO_SPACE, Does.BACKUP, Does.BACKUP, Does.DAYS, Does.SPACE),
     (Does.BACKUP, Does.NO_SPACE, Does.BACKUP, Does.APPLY_RULES, Does.COMPACT),
@@ -212,6 +214,8 @@ def draw_years(seed: int) -> YearsPlan:
     """Return the plan of a seed."""
     chance, plan = dice(seed, "routine of years"), draw_concurrent(seed)
     features = tuple(feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share)
+    if dice(seed, "allowance of years").random() < _NO_ALLOWANCE_SHARE:
+        features += (Feature.NO_ALLOWANCE,)
     if chance.random() < _CONCURRENT_SHARE:
         # The way back from a theft goes by the holders' clocks.
         episode = chance.choice([one for one in _EPISODES if Does.WRONG_CLOCK not in one or not plan.has(Does.STEAL)])
