@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Final
 
 from capsa.client.catalog.current import Branch, CurrentContents
@@ -17,7 +16,7 @@ from capsa.core.catalog.branches import reconcile
 from capsa.core.catalog.chains import is_closed
 from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
 from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
-from capsa.core.catalog.heads import Head
+from capsa.core.catalog.heads import Head, HeadRef
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -44,7 +43,7 @@ def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
 def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
     """Return the heads of the chains that this home has left, as far as their entries are still to be copied.
 
-    The head that a newest one falls back on comes first, since its pages may be released once that one is copied.
+    The head that a newest one falls back on comes first, since it is no longer listed once that one is copied.
     """
     fallbacks = {head.complete for head in before.newest.values()}
     heads = (head for head in before.all_heads if head.device in ended and not is_closed(head))
@@ -65,12 +64,12 @@ async def take_over_branch(
         if branch is Branch.BEYOND and head.device not in (chain, *ended)
     ]
     begun = {fold.head: fold.entries for fold in taken.folds}
-    into = before.roots.get(chain)
+    into, out_of_reach = before.roots.get(chain), set[HeadRef]()
     for head in heads:
         start, source = begun.get(head.digest, 0), before.root_of(head)
         if start == KEPT_APART:
             continue
-        with suppress(IntegrityError, UnreachableError, TimeoutError):
+        try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
                 try:
                     share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
@@ -79,7 +78,13 @@ async def take_over_branch(
                         entries = await before.drive(reconcile(before.roots[head.device], source, entries))
                     entries = await before.drive(reconcile(into, source, entries))
                 except NotFoundError:  # no member has these pages: what can be read of them was taken over
+                    if head.complete in out_of_reach:  # it would be given up, too
+                        continue
                     return [TakenOver(Fold(head.digest, head.entries))]
                 done = start + len(share.entries) if share.entries else head.entries
                 return [TakenOver(Fold(head.digest, done), tuple(entries))]
+        except (UnreachableError, TimeoutError):
+            out_of_reach.add(head.ref)
+        except IntegrityError:
+            continue
     return []
