@@ -9,6 +9,7 @@ import shutil
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from unittest import mock
 
 import pytest
 
@@ -488,6 +489,33 @@ def test_an_old_disk_image_costs_no_snapshot_its_files(among, forgotten):
         assert (await net.health()).safety == "safe"
 
 
+@pytest.mark.full
+def test_an_old_disk_image_that_was_used_offline_goes_on_while_a_holder_is_away(among):
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        net.write(thesis=30_000)
+        await net.back_up()
+        await net.switch_off("ann")
+        image = copy_disk(net.world, net.circle.host("ann").disk)
+        await net.switch_on("ann")
+        for name in ("one", "two"):
+            await net.circle.put("ann", {name: b"1"})
+        await net.held_by_ben()  # the pages of all but the newest head leave the bins
+        await net.at("cat", lambda home: home.link.ask(EmptyBin(), BinEmptied))
+        await net.switch_off("ann")
+        await net.switch_off("cat")
+        net.circle.host("ann").disk = image
+        net.world.network.partition(["ann"], ["ben"])
+        net.circle.start("ann")
+        await net.circle.put("ann", {"alone": b"1"})
+        net.world.network.heal()
+        await asyncio.sleep(120)
+        for _ in range(2):
+            net.write(thesis=40_000)
+            assert not (await net.back_up()).failed
+        await net.check_restores()
+
+
 @pytest.mark.parametrize("holder", ["is online", full("returns later")])
 def test_an_old_disk_image_counts_the_later_copies_at_a_full_holder(among, holder):
     @among("ann ben cat", copies=2)
@@ -591,25 +619,49 @@ def test_a_backup_that_finds_a_loss_by_itself_repairs_earlier_snapshots_and_the_
         assert not (await net.at("ann", lambda home: ask_summary(home.link))).suspects_loss
 
 
-@pytest.mark.full
+async def rot_until_the_backup_ends(net, monkeypatch, name, then=lambda: None):
+    """Let a file's pack rot, and have the next backup find that where it would compact."""
+
+    async def read_the_pack(home):
+        with suppress(NotFoundError):
+            await home.link.fetch(pack)
+        then()
+
+    await net.rot(pack := (await net.version(name)).root)
+    monkeypatch.setattr("capsa.api.backup.run.compact_if_due", read_the_pack)
+
+
 @pytest.mark.parametrize("by_hand", [True, full(False)])
 def test_a_backup_repairs_the_loss_that_is_found_after_its_snapshot_was_made(among, monkeypatch, by_hand):
     @among()
     async def story(net):
-        async def read_the_pack(home):  # as a compaction does
-            with suppress(NotFoundError):
-                await home.link.fetch(pack)
-
         net.write(thesis=30_000)
-        await net.back_up()
-        await net.rot(pack := (await net.version("thesis")).root)
-        monkeypatch.setattr("capsa.api.backup.run.compact_if_due", read_the_pack)
+        before = (await net.back_up()).snapshot.id
+        await rot_until_the_backup_ends(net, monkeypatch, "thesis")
         net.write(note=3000)
-        done = await net.back_up(by_hand=by_hand, forget=LAST)
+        done = await net.back_up(by_hand=by_hand, forget=KeepRules(last=2))
         assert (done.failed, done.new) == (0, 1) and not await net.damaged()
+        assert list(await net.snapshots()) == [before, done.snapshot.id]
         await net.check_restores()
 
 
+@pytest.mark.full
+def test_the_hook_learns_that_a_backup_could_not_repair_its_snapshot(among, monkeypatch):
+    hook = mock.AsyncMock()
+    monkeypatch.setattr("capsa.api.backup.run.run_hook", hook)
+
+    @among()
+    async def story(net):
+        net.write(thesis=30_000)
+        await net.back_up()
+        await rot_until_the_backup_ends(net, monkeypatch, "thesis", lambda: net.docs.rename(net.folder / "unplugged"))
+        net.write(note=3000)
+        with pytest.raises(NotFoundError):
+            await net.back_up()
+        assert hook.call_args.args[2]["CAPSA_EXIT"] == "1"
+
+
+@pytest.mark.full
 def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch):
     monkeypatch.setattr(verdict, "_QUICK_ENTRIES_MAX", 1)
 

@@ -166,7 +166,8 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
         try:
             await run_hook(before, "before", facts, order.on_wait)
             done = await _run(connection, order)
-            await _repair_late_damage(connection, order, done)
+            if await _find_late_damage(connection, done):
+                done = await _run_again(connection, order, done)
         except CapsaError as error:
             failure = error
             raise
@@ -200,20 +201,46 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
     return done
 
 
-async def _repair_late_damage(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
-    """Run once more if the new snapshot has turned out to be damaged, as when the compaction after it found rot."""
+async def _find_late_damage(connection: HomeConnection, done: BackupSummary) -> bool:
+    """Fail a run whose snapshot has turned out to be damaged, as when compaction found rot; return whether it has."""
     if done.snapshot is None or done.failed or not (await glance_at_summary(connection.link)).suspects_loss:
-        return
-    if not (checked := await check_snapshot(connection, done.snapshot)).damaged:
-        return
-    again = await _run(connection, BackupOrder(order.rule, order.by_hand, meant=order.meant))
-    done.snapshot, done.copies, done.full = again.snapshot or checked, again.copies, again.full
-    done.failed, done.failure = again.failed, again.failure
-    done.repaired |= again.repaired
-    done.sent += again.sent
-    done.forgotten += again.forgotten
-    if done.snapshot.damaged and not done.failed:
+        return False
+    done.snapshot = await check_snapshot(connection, done.snapshot)
+    if done.snapshot.damaged:
         done.failed, done.failure = 1, _DAMAGED
+    return done.snapshot.damaged
+
+
+async def _run_again(connection: HomeConnection, order: BackupOrder, first: BackupSummary) -> BackupSummary:
+    """Store what is lost of a `first` run again. Both runs count as one, in the summary and for the keep rules."""
+
+    def report_failure(result: PutResult) -> None:
+        if isinstance(result, FailedFile):
+            order.report(result)
+
+    rule = replace(order.rule, forget=None)
+    again = await _run(connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress))
+    if first.snapshot is None or again.snapshot is None:
+        return first
+    await _forget_replaced(connection, [first.snapshot.id], again.snapshot)
+    return replace(
+        again,
+        new=first.new,
+        changed=first.changed,
+        gone=first.gone,
+        changes=first.changes,
+        stored=first.stored + again.stored,
+        sent=first.sent + again.sent,
+        pinned=first.pinned or again.pinned,
+        forgotten=first.forgotten,
+    )
+
+
+async def _forget_replaced(connection: HomeConnection, ids: Sequence[str], made: Snapshot) -> None:
+    """Forget the snapshots that a new one replaces, except those that every keep rule would spare."""
+    if ids:
+        with suppress(CapsaError):  # the next snapshot is another chance
+            await forget_snapshots(connection, SnapshotChoice([*ids, made.id]), KeepRules(last=1), with_versions=False)
 
 
 async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:
@@ -434,11 +461,7 @@ class _Run:
             await name_holders(connection, done)
 
     async def _forget_interims(self, snapshot: RunSnapshot, made: Snapshot) -> None:
-        """Forget the interim snapshots before a new one, except those that every keep rule would spare."""
-        if ids := [one.id for one in snapshot.interims]:
-            with suppress(CapsaError):  # the next snapshot is another chance
-                choice = SnapshotChoice([*ids, made.id])
-                await forget_snapshots(self._connection, choice, KeepRules(last=1), with_versions=False)
+        await _forget_replaced(self._connection, [one.id for one in snapshot.interims], made)
 
     async def _follow_deletions(self, before: Before) -> None:
         """Take what is gone out of the view; if that cannot be, the snapshot is right all the same."""
