@@ -18,8 +18,9 @@ from capsa.api.snapshots.listing import Snapshot, find_unreadable
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
-from capsa.client.files.blocks import unless_unreadable
+from capsa.client.files.blocks import block_ids, unless_unreadable
 from capsa.client.gets.restore import selected
+from capsa.client.link import HomeLink
 from capsa.client.snapshots.checkpoints import current_at, read_checkpoint
 from capsa.client.snapshots.listings import current_of
 from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_entries, open_remains, open_snapshot
@@ -56,7 +57,7 @@ class ChosenBackup(Struct):
     checkpoint: int = 0
     """The Lamport time up to which these later files are included."""
     left_out: tuple[str, ...] = ()
-    """The first files that a watched folder stored after its last checkpoint. They are not included."""
+    """The files that a watched folder stored after its last checkpoint. They are not included."""
     is_truncated: bool = False
     """Whether a part of the snapshot's list of files is lost."""
 
@@ -73,7 +74,7 @@ class ChosenBackup(Struct):
         assert self.snapshot is not None
         now = (await connection.contents()).lamport
         found = await find_later_files(connection, self.contents, self.snapshot, key, now)
-        self.left_out = tuple(one.key for one in found if not one.is_folder_metadata)[:NAMED_MAX]
+        self.left_out = tuple(one.key for one in found if not one.is_folder_metadata)
 
     @property
     def damage(self) -> str:
@@ -216,13 +217,21 @@ async def find_readable(
     return None
 
 
-def _is_readable(verified: VerifiedVersion, *, all_answer: bool = False) -> bool:
-    """Whether a version can be read now.
+def _is_readable(verified: VerifiedVersion) -> bool:
+    return not verified.lost and verified.copies.durable > verified.copies.offline
 
-    A block that reached a holder ahead of its claim counts as no copy, but it can be fetched. If all members answer,
-    the verification has tried that for every block without a copy.
+
+async def _can_fetch(link: HomeLink, version: VersionEntry) -> bool:
+    """Whether all blocks of a version can be fetched; raises `UnreachableError` if that is not known.
+
+    A block that reached a holder ahead of its claim counts as no copy, but it can be fetched.
     """
-    return not verified.lost and (all_answer or verified.copies.durable > verified.copies.offline)
+    try:
+        async for block in block_ids(link, version):
+            await link.fetch(block)
+    except (IntegrityError, NotFoundError):
+        return False
+    return True
 
 
 async def _do_all_members_answer(connection: HomeConnection) -> bool:
@@ -237,11 +246,12 @@ def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
     ]
 
 
-def describe_left_out(keys: Sequence[str]) -> str:
-    """Say what `ChosenBackup.left_out` means."""
+def describe_left_out(first: Sequence[str], count: int) -> str:
+    """Say that so many files were stored after the last finished run of a watched folder, and name the `first`."""
+    more = f" and {count - len(first):,} more" if count > len(first) else ""
     return (
-        f"Newer versions of some files are not restored: {', '.join(keys)}. They were stored after the last finished"
-        " run, by a run that did not finish, by hand, or by capsa 0.3.0. 'capsa get -r' fetches them."
+        f"What was stored after the last finished run is not restored: {', '.join(first)}{more}. It comes from an"
+        " unfinished run, from 'capsa put' or from capsa 0.3.0. 'capsa get -r' fetches it."
     )
 
 
@@ -302,6 +312,7 @@ async def find_later(connection: HomeConnection, key: str, before: Contents | No
     roots = [*before.roots.values()] if before else []
     differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
     later, verifier, folders = Later(0, {}), CopyVerifier(connection.link), set[str]()
+    unverified: dict[str, VersionEntry] = {}
     reader = before if before and before.made else after  # only these contents have their pages in memory
 
     async def versions() -> AsyncIterator[VersionEntry]:
@@ -309,18 +320,26 @@ async def find_later(connection: HomeConnection, key: str, before: Contents | No
             if found.after is None:
                 later.removed += 1
             elif found.after.dot.device != connection.home.node:  # else its copies may be on their way
-                later.lost[found.key] = version_id(found.after)
+                later.lost[found.key], unverified[found.key] = version_id(found.after), found.after
                 if found.after.is_folder_metadata:
                     folders.add(found.key)
                 yield found.after
 
     all_answer = await _do_all_members_answer(connection)
     async for verified in verifier.verify(versions()):
-        if _is_readable(verified, all_answer=all_answer and not verifier.away):
+        version, is_readable = unverified.pop(verified.key, None), _is_readable(verified)
+        if version and not is_readable and not verified.lost and all_answer and not verifier.away:
+            try:
+                is_readable = await _can_fetch(connection.link, version)
+            except LostConnectionError:
+                raise
+            except UnreachableError:
+                all_answer = False
+        if is_readable:
             if verified.key not in folders:
                 later.readable += 1
                 later.first = [*later.first, verified.key][:NAMED_MAX]
-            del later.lost[verified.key]
+            later.lost.pop(verified.key, None)
     if later.lost and all_answer and not verifier.away:
         later.certain = await _do_all_members_answer(connection)
     return later

@@ -10,7 +10,7 @@ from typing import TypedDict
 
 from msgspec import Struct
 
-from capsa.api.backup.choice import ChosenBackup, choose_backup, find_unasked
+from capsa.api.backup.choice import NAMED_MAX, ChosenBackup, choose_backup, find_unasked
 from capsa.api.backup.restore_filter import RestoreFilter
 from capsa.api.backup.restore_places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.home.connection import HomeConnection
@@ -112,6 +112,7 @@ class RestoreSummary(Struct):
     """The patterns that match nothing in the backup, and no extra file."""
     left_out: tuple[str, ...] = ()
     """The first files of a watched folder that have a newer version, which no finished run is known to have stored."""
+    left_out_count: int = 0
 
     @property
     def complete(self) -> bool:
@@ -241,7 +242,8 @@ async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: Rest
 
 def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary) -> None:
     done.later, done.newer = backup.later, Snapshot.of(backup.newer) if backup.newer else None
-    done.left_out = backup.left_out
+    left_out = tuple(filter(chosen.may_concern, backup.left_out))
+    done.left_out, done.left_out_count = left_out[:NAMED_MAX], len(left_out)
     if backup.snapshot:
         done.snapshot = snapshot = Snapshot.of(backup.snapshot)
         done.unread, done.changing = snapshot.unread, snapshot.changing

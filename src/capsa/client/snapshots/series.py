@@ -21,7 +21,7 @@ def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
 
 
 def _age(snapshot: StoredSnapshot) -> tuple[int, ...]:
-    """Of two snapshots of one run, prefer the fuller: `bin restore --at` brought it back, and a thief cut the other."""
+    # One run has two snapshots if files were removed from one, and `bin restore --at` brought the whole one back.
     lamport, files = (snapshot.run.lamport, snapshot.record.files) if snapshot.run else (-1, 0)
     return not snapshot.imported, lamport, snapshot.created, 0 if snapshot.imported else files, snapshot.number
 

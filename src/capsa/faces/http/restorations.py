@@ -145,7 +145,7 @@ class Restorations:
             notes.append("The newest backup does not have it, or cannot be read, so an earlier one was used.")
         notes += [describe_unasked(done.unasked)] if done.unasked else []
         notes += describe_flaws(done.unread, done.changing)
-        notes += [describe_left_out(done.left_out)] if done.left_out else []
+        notes += [describe_left_out(done.left_out, done.left_out_count)] if done.left_out else []
         problem = f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else _INEXACT
         self._note(
             key,

@@ -217,6 +217,12 @@ def test_a_restore_names_what_a_watched_folder_stored_without_a_checkpoint(ann, 
     outcome = ann("restore", "docs", "--into", "out", "--quiet")
     assert outcome.last["restore"]["left_out"] == ["docs/a"] and "not restored: docs/a." in outcome.stderr
     assert (read("out")["a"], read("out")["b"]) == ("a", "finished")
+    write(ann.docs, {f"new{number:02}": "later" for number in range(12)})
+    with monkeypatch.context() as patch:
+        patch.setattr("capsa.api.files.run_snapshot.RunSnapshot.checkpoint", mock.AsyncMock())
+        store_changes(ann)
+    assert "docs/new08 and 3 more." in ann("restore", "docs", "--into", "all").stderr
+    assert ann("restore", "docs", "--into", "one", "--include", "/b").last["restore"]["left_out_count"] == 0
 
 
 def test_a_tag_is_recorded_with_the_bytes_of_its_name_on_the_disk(monkeypatch):

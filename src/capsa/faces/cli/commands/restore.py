@@ -246,7 +246,7 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         why = "cannot be read" if plan.newer.unreadable else "does not have it"
         screen.warn(f"{plan.key} is of an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
     if plan.left_out:
-        screen.warn(describe_left_out(plan.left_out))
+        screen.warn(describe_left_out(plan.left_out, plan.left_out_count))
     if plan.later:
         notes.append(f"This includes {count_of(plan.later, 'file')} that the watched folder stored since.")
     if plan.unasked:
