@@ -646,6 +646,18 @@ def test_a_backup_repairs_the_loss_that_is_found_after_its_snapshot_was_made(amo
 
 
 @pytest.mark.full
+def test_a_file_that_is_deleted_before_a_backup_repairs_itself_stays_in_a_snapshot(among, monkeypatch):
+    @among()
+    async def story(net):
+        net.write(thesis=30_000)
+        await net.back_up()
+        await rot_until_the_backup_ends(net, monkeypatch, "thesis", partial((net.docs / "note").unlink, True))
+        net.write(note=3000)
+        assert (await net.back_up()).gone == 1
+        assert [one.files for one in (await net.snapshots()).values()] == [1, 2, 1]
+
+
+@pytest.mark.full
 def test_the_hook_learns_that_a_backup_could_not_repair_its_snapshot(among, monkeypatch):
     hook = mock.AsyncMock()
     monkeypatch.setattr("capsa.api.backup.run.run_hook", hook)

@@ -222,13 +222,14 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
     again = await _run(connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress))
     if first.snapshot is None or again.snapshot is None:
         return first
-    await _forget_replaced(connection, [first.snapshot.id], again.snapshot)
+    if not (again.changed or again.gone or again.failed):  # else the first snapshot shows something of its own
+        await _forget_replaced(connection, [first.snapshot.id], again.snapshot)
     return replace(
         again,
-        new=first.new,
-        changed=first.changed,
-        gone=first.gone,
-        changes=first.changes,
+        new=first.new + again.new,
+        changed=first.changed + again.changed,
+        gone=first.gone + again.gone,
+        changes=first.changes | again.changes,
         stored=first.stored + again.stored,
         sent=first.sent + again.sent,
         pinned=first.pinned or again.pinned,

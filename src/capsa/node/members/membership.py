@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, ParamSpec
 
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.core.catalog.chains import is_closed, leaves
+from capsa.core.catalog.chains import leaves
 from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -188,24 +188,17 @@ class Members(Component):
         """Return the newest head of each of our owner's devices.
 
         In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
-        forked, there are several of one device: the older ones may have entries that the newest has not. The newest
-        one's pages may have been on an overwritten disk alone, so the complete head that it names is listed with it.
+        forked, there are several of one device: the older ones may have entries that the newest has not.
         """
         known = {head.digest: head for head in self.gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
         own = best.get((self._config.owner, self.chain.own.device))
-
-        def unmerged(heads: Iterable[Head]) -> list[Head]:
-            return [head for head in heads if own is None or not self._folds.whole(own.digest, head)]
-
         split = forked(known.values())
         read = {head.digest: head for head in self.chain.own.branches}
         read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
         read |= {head.digest: head for head in best.values()}
-        left = {*self.chain.own.ended, *(head.device for head in self.chain.own.others)}
-        complete = [one.complete for one in unmerged(best.values()) if one.device in left and not is_closed(one)]
-        read |= {ref.digest: known[ref.digest] for ref in complete if ref and ref.digest in known}
-        return sorted(unmerged(read.values()), key=lambda head: (head.device, head.sequence, head.digest))
+        found = sorted(read.values(), key=lambda head: (head.device, head.sequence, head.digest))
+        return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
 
     def earlier_heads(self, device: NodeId) -> list[Head]:
         """Return the heads before the newest of one of our devices, newest first, back to the complete one."""
