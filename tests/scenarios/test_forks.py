@@ -239,7 +239,7 @@ def test_a_whole_branch_is_continued_when_the_pages_of_a_higher_one_are_lost() -
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("offline", [False, pytest.param(True, marks=pytest.mark.full)])
+@pytest.mark.parametrize("offline", [0, pytest.param(1, marks=pytest.mark.full), 5])
 def test_an_old_disk_image_gets_the_last_complete_catalog_when_full_holders_refused_the_newest(offline) -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben"], copies=1)
@@ -258,13 +258,47 @@ def test_an_old_disk_image_gets_the_last_complete_catalog_when_full_holders_refu
         await circle.put("ann", {"refused": b"2"})
         await circle.host("ann").stop()
         circle.host("ann").disk = image
-        if offline:
-            await use(circle, world, image, {"alone": b"3"}, alone=True)
+        alone = {f"alone {number}": b"3" for number in range(offline)}
+        if alone:  # after five puts, the image has the highest head
+            await use(circle, world, image, alone, alone=True)
         circle.start("ann")
         await circle.met()
         await asyncio.sleep(60)
         await circle.put("ann", {"later": b"4"})
-        assert (await listed(circle, "ann")).keys() == {"common", "one", "two", "later", *["alone"] * offline}
+        assert (await listed(circle, "ann")).keys() == {"common", "one", "two", "later", *alone}
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_joined() -> None:
+    async def main(world: World) -> None:
+        circle = Circle(world, NAMES, copies=2)
+        await circle.gather()
+        await circle.put("ann", {"common": b"common"})
+        await circle.host("ann").stop()
+        image = copy_disk(world, circle.host("ann").disk)
+        circle.start("ann")
+        await circle.met()
+        await circle.put("ann", {"one": b"1"})
+        for name in ("ben", "cat"):
+            await circle.host(name).stop()
+            circle.change(name, capacity=1, has_page_allowance=False)
+            circle.start(name)
+        await circle.met()
+        await circle.put("ann", {"refused": b"2"})
+        await circle.host("ann").stop()
+        alone = {f"alone {number}": b"3" for number in range(5)}
+        await use(circle, world, image, alone, alone=True)
+        await circle.host("cat").stop()
+        circle.start("ann")
+        await asyncio.sleep(120)
+        await circle.put("ann", {"meanwhile": b"4"})
+        circle.start("cat")
+        await circle.met()
+        await asyncio.sleep(60)
+        await circle.put("ann", {"later": b"5"})
+        assert (await listed(circle, "ann")).keys() == {"common", "one", "meanwhile", "later", *alone}
 
     simulate(main, 0)
 

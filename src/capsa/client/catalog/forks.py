@@ -35,19 +35,28 @@ def has_forked(before: CurrentContents, device: NodeId) -> bool:
 
 
 def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
-    """Return the heads of this home's chain that the newest one has all of, or whose pages are lost everywhere."""
-    done = (Branch.CONTAINED, Branch.LOST)
-    return [Fold(head.digest, head.entries) for head, branch in before.branches.items() if branch in done][:FOLDS_MAX]
+    """Return the heads of this home's chain that the newest one has all of, or whose pages are lost everywhere.
+
+    A lost one waits until the head that it falls back on is copied.
+    """
+    waiting = {head.ref for head, branch in before.branches.items() if branch in (Branch.BEYOND, Branch.AWAY)}
+    return [
+        Fold(head.digest, head.entries)
+        for head, branch in before.branches.items()
+        if branch is Branch.CONTAINED or (branch is Branch.LOST and head.complete not in waiting)
+    ][:FOLDS_MAX]
 
 
 def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
     """Return the heads of the chains that this home has left, as far as their entries are still to be copied.
 
-    The head that a newest one falls back on comes first, since it is no longer listed once that one is copied.
+    A head that another one falls back on comes first, since it is no longer listed once that one is copied. Unreadable
+    branches come next: after the newest head, one of them would take its place, and no command could read the catalog.
     """
-    fallbacks = {head.complete for head in before.newest.values()}
+    fallbacks = {head.complete for head in before.all_heads}
     heads = (head for head in before.all_heads if head.device in ended and not is_closed(head))
-    return sorted(heads, key=lambda head: head.ref not in fallbacks)
+    unreadable = {head for head, branch in before.branches.items() if branch in (Branch.AWAY, Branch.LOST)}
+    return sorted(heads, key=lambda head: (head.ref not in fallbacks, head not in unreadable))
 
 
 async def take_over_branch(
@@ -64,10 +73,11 @@ async def take_over_branch(
         if branch is Branch.BEYOND and head.device not in (chain, *ended)
     ]
     begun = {fold.head: fold.entries for fold in taken.folds}
-    into, out_of_reach = before.roots.get(chain), set[HeadRef]()
+    into, out_of_reach = before.roots.get(chain), dict[HeadRef, NodeId]()
     for head in heads:
         start, source = begun.get(head.digest, 0), before.root_of(head)
-        if start == KEPT_APART:
+        awaited = {device for ref, device in out_of_reach.items() if ref != head.complete}
+        if start == KEPT_APART or (head.device in awaited and head == before.newest[head.device]):
             continue
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
@@ -84,7 +94,7 @@ async def take_over_branch(
                 done = start + len(share.entries) if share.entries else head.entries
                 return [TakenOver(Fold(head.digest, done), tuple(entries))]
         except (UnreachableError, TimeoutError):
-            out_of_reach.add(head.ref)
+            out_of_reach[head.ref] = head.device
         except IntegrityError:
             continue
     return []

@@ -8,7 +8,7 @@ two empty heads with the highest numbers. Their bytes are the same whoever signs
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Annotated, Final
 
 import msgspec
@@ -104,15 +104,17 @@ class OwnChain(Struct, frozen=True):
         own = [head for head in news if head.device == self.device and head.sequence > self.since]
         left = [head for head in news if head.device in self.ended]
         tips = () if self.tip is None else (self.tip,)
-        others = [head for head in leaves((*self.others, *own, *tips)) if head != self.tip]
-        return replace(self, others=tuple(others), left=tuple(leaves((*self.left, *left))) if left else self.left)
+        others = [head for head in _branch_heads((*self.others, *own, *tips)) if head != self.tip]
+        return replace(self, others=tuple(others), left=_branch_heads((*self.left, *left)) if left else self.left)
 
     def publish(self, head: Head, has: Callable[[Head], bool]) -> OwnChain:
         """Return the state after this home's next head, whose catalog `has` all of some other heads' catalogs."""
         before = (*self.others, *(() if self.tip is None else (self.tip,)))
-        others = [one for one in before if one.digest != head.previous and not has(one)]
-        left = [one for one in self.left if not has(one)]
-        return replace(self, tip=head, others=tuple(leaves(others)), left=tuple(left))
+        merged = [one for one in (*before, *self.left) if one.digest == head.previous or has(one)]
+        done = {ref for one in merged for ref in (one.ref, one.complete)}
+        others = [one for one in before if one.ref not in done]
+        left = [one for one in self.left if one.ref not in done]
+        return replace(self, tip=head, others=_branch_heads(others), left=tuple(left))
 
     def move(self, device: NodeId, statements: tuple[bytes, ...]) -> OwnChain:
         """Return the state after this home took a new chain, since its own has forked."""
@@ -121,7 +123,7 @@ class OwnChain(Struct, frozen=True):
             device,
             statements,
             ended=(*self.ended, self.device),
-            left=tuple(leaves((*self.left, *self.others, *tips))),
+            left=_branch_heads((*self.left, *self.others, *tips)),
             joined=self.joined,
         )
 
@@ -148,6 +150,16 @@ def leaves(heads: Iterable[Head]) -> list[Head]:
     named = {head.previous for head in known.values()}
     tips = [head for digest, head in known.items() if digest not in named]
     return sorted(tips, key=lambda head: (head.sequence, head.digest), reverse=True)[:BRANCHES_MAX]
+
+
+def _branch_heads(heads: Sequence[Head]) -> tuple[Head, ...]:
+    """Return the `leaves`, then the complete heads that these name.
+
+    The pages of a leaf may have been on an overwritten disk alone, as when all holders were full.
+    """
+    tips = leaves(heads)
+    named = {tip.complete for tip in tips}
+    return tuple(dict.fromkeys((*tips, *(head for head in heads if head.ref in named))))
 
 
 class TellChain(Message, frozen=True, array_like=True):
