@@ -304,6 +304,41 @@ def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_jo
 
 
 @pytest.mark.full
+def test_another_device_reads_the_last_complete_catalog_of_a_branch_whose_pages_were_refused() -> None:
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann", "ben"], copies=1)
+        await circle.gather()
+        await circle.put("ann", {"common": b"common"})
+        await circle.host("ann").stop()
+        image = copy_disk(world, circle.host("ann").disk)
+
+        async def restart_ben(capacity: int) -> None:
+            await circle.host("ben").stop()
+            circle.change("ben", capacity=capacity, has_page_allowance=False)
+            circle.start("ben")
+
+        circle.start("ann")
+        await circle.met()
+        await circle.put("ann", {"one": b"1"})
+        await restart_ben(1)
+        await circle.met()
+        await circle.put("ann", {"refused": b"2"})
+        await circle.host("ann").stop()
+        alone = {f"alone {number}": b"3" for number in range(5)}
+        await use(circle, world, image, alone, alone=True)
+        await restart_ben(10**8)
+        circle.start("ann")
+        await asyncio.sleep(120)
+        await settle_again(circle, "desk", of="ann", via="ben")
+        assert (await listed(circle, "desk")).keys() == {"common", "one", *alone}
+        await circle.put("desk", {"later": b"4"})
+        await circle.host("ann").stop()
+        assert (await listed(circle, "desk")).keys() == {"common", "one", "later", *alone}
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
 def test_another_device_gives_versions_that_share_a_dot_new_ones_and_a_revocation_ends_the_warning() -> None:
     async def dots(client: SimulatedClient) -> set[object]:
         return {one.dot for one in (await (await client.files.catalog.contents()).look_up("same")).versions}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, ParamSpec
 
@@ -188,17 +188,25 @@ class Members(Component):
         """Return the newest head of each of our owner's devices.
 
         In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
-        forked, there are several of one device: the older ones may have entries that the newest has not.
+        forked, there are several of one device: the older ones may have entries that the newest has not. Those of
+        another device come with the complete heads that they name, in case their own pages reached no holder.
         """
         known = {head.digest: head for head in self.gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
         own = best.get((self._config.owner, self.chain.own.device))
+
+        def unmerged(heads: Iterable[Head]) -> list[Head]:
+            return [head for head in heads if own is None or not self._folds.whole(own.digest, head)]
+
         split = forked(known.values())
         read = {head.digest: head for head in self.chain.own.branches}
         read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
+        ours = self.chain.own.device, *self.chain.own.ended
+        branches = [head for head in unmerged(read.values()) if head.device not in ours and head != best[head.chain]]
+        named = {head.complete for head in branches}
+        read |= {head.digest: head for head in known.values() if head.ref in named}
         read |= {head.digest: head for head in best.values()}
-        found = sorted(read.values(), key=lambda head: (head.device, head.sequence, head.digest))
-        return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
+        return sorted(unmerged(read.values()), key=lambda head: (head.device, head.sequence, head.digest))
 
     def earlier_heads(self, device: NodeId) -> list[Head]:
         """Return the heads before the newest of one of our devices, newest first, back to the complete one."""
