@@ -247,7 +247,7 @@ def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
 
 
 def describe_left_out(first: Sequence[str], count: int) -> str:
-    """Say that so many files were stored after the last finished run of a watched folder, and name the `first`."""
+    """Name the `first` of the `count` files that were stored after the last finished run of a watched folder."""
     more = f" and {count - len(first):,} more" if count > len(first) else ""
     return (
         f"What was stored after the last finished run is not restored: {', '.join(first)}{more}. It comes from an"

@@ -37,7 +37,7 @@ def has_forked(before: CurrentContents, device: NodeId) -> bool:
 def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
     """Return the heads of this home's chain that the newest one has all of, or whose pages are lost everywhere.
 
-    A lost one waits until the head that it falls back on is copied.
+    A head with lost pages is returned only after its fallback, the complete head that it names, has been copied.
     """
     waiting = {head.ref for head, branch in before.branches.items() if branch in (Branch.BEYOND, Branch.AWAY)}
     return [
@@ -50,8 +50,9 @@ def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
 def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
     """Return the heads of the chains that this home has left, as far as their entries are still to be copied.
 
-    A head that another one falls back on comes first, since it is no longer listed once that one is copied. Unreadable
-    branches come next: after the newest head, one of them would take its place, and no command could read the catalog.
+    Fallback heads come first, because the node stops listing a fallback once the head that names it is copied.
+    Unreadable branches come before the newest head. Otherwise an unreadable branch would be left as the newest head of
+    its chain, and no command could read the catalog.
     """
     fallbacks = {head.complete for head in before.all_heads}
     heads = (head for head in before.all_heads if head.device in ended and not is_closed(head))
