@@ -34,6 +34,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_ou
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.copies.replication import ask_replication, ask_summary
+from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
 from capsa.client.puts.jobs import PutOptions, ignore_progress
@@ -42,6 +43,7 @@ from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.client.puts.walk import walk
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backups import VERSION, SettingsRecord
 from capsa.core.catalog.pages import NewPage
@@ -51,6 +53,7 @@ from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id
 from capsa.core.schedule import FolderRule
+from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.runs import PINNED
 from capsa.errors import NotFoundError, UnreachableError
@@ -375,6 +378,28 @@ def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_t
         await net.add("laptop", of="ann")
         await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
         assert _read(net.folder / "back/docs") == net.shown[copied]
+
+
+def test_a_rewritten_snapshot_has_no_copies_until_its_finished_record_has(among, monkeypatch):
+    @among()
+    async def story(net):
+        net.write(thesis=30_000, note=3000)
+        await net.back_up()
+        write_all = SnapshotFiles.write_all
+
+        async def lose_ben_first(self, records):
+            if any(record.state is SnapshotState.WHOLE for record, _ in records):
+                await net.switch_off("ben")  # he has the listing, and the record that says it was begun
+            return await write_all(self, records)
+
+        async def copies(home):
+            grading = await grade_snapshots(home.link, await home.contents(), await find_snapshots(home))
+            return list(grading.copies().values())
+
+        with monkeypatch.context() as patch:
+            patch.setattr(SnapshotFiles, "write_all", lose_ben_first)
+            await net.at("ann", take_out, [KeyRange.only("docs/note")])
+        assert await net.at("ann", copies) == [0]
 
 
 @pytest.mark.parametrize("name", ["thesis", full("film.mov")])

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
-from itertools import chain
 from typing import Final
 
 from capsa.client.batches import abatched
@@ -15,7 +14,7 @@ from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, is_whole_record
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, Replication
 from capsa.core.messages import LIST_MAX
@@ -70,18 +69,21 @@ class Grading:
     async def _with_earlier_records(self, short: Sequence[tuple[Need, Replication]]) -> list[tuple[Need, Replication]]:
         """Count for each snapshot's record the copies of an earlier one, if that is still claimed and has more.
 
-        A holder that refused the new record has also refused the catalog that names it, and keeps the old ones.
+        A holder that refused the new record has also refused the catalog that names it, and keeps the old ones. A
+        record from before the snapshot was finished does not count, since nothing can be restored from it.
         """
-        records = [need.record.key for need, _ in short if need.record]
-        views = await self._needed.contents.look_up_all(records)
-        claims = {key: [one.claim for one in view.removed_snapshots] for key, view in views.items()}
-        found = await ask_replication(self._needed.link, chain.from_iterable(claims.values()))
-
-        def best(need: Need, newest: Replication) -> Replication:
-            earlier = [found[claim] for claim in claims[need.record.key]] if need.record else []
-            return max((newest, *(one for one in earlier if one.claimed)), key=lambda one: one.remote)
-
-        return [(need, best(need, replication)) for need, replication in short]
+        link = self._needed.link
+        views = await self._needed.contents.look_up_all([need.record.key for need, _ in short if need.record])
+        found = await ask_replication(link, (one.claim for view in views.values() for one in view.removed_snapshots))
+        counted = []
+        for need, newest in short:
+            best = newest
+            for earlier in views[need.record.key].removed_snapshots if need.record else ():
+                replication = found[earlier.claim]
+                if replication.claimed and replication.remote > best.remote and await is_whole_record(link, earlier):
+                    best = replication
+            counted.append((need, best))
+        return counted
 
     @property
     def damaged(self) -> list[StoredSnapshot]:

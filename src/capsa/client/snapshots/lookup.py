@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
@@ -238,6 +239,14 @@ async def read_forgotten(link: HomeLink, contents: Contents, snapshot_id: str) -
             if snapshot.id == snapshot_id and snapshot.record.listing:
                 return snapshot
     return None
+
+
+async def is_whole_record(link: HomeLink, entry: VersionEntry) -> bool:
+    """Whether a file of a snapshot can be read, and says that the snapshot is whole."""
+    state = None
+    with unless_unreadable():
+        state = _parse_record(entry, await link.fetch(BlockId(entry.root), keep=True)).state
+    return state is SnapshotState.WHOLE
 
 
 def _parse_record(entry: VersionEntry, block: memoryview) -> SnapshotRecord:
