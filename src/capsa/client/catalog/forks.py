@@ -17,6 +17,7 @@ from capsa.core.catalog.chains import is_closed
 from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
 from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
 from capsa.core.catalog.heads import Head, HeadRef
+from capsa.core.catalog.pages import PageRef
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -76,26 +77,32 @@ async def take_over_branch(
     begun = {fold.head: fold.entries for fold in taken.folds}
     into, out_of_reach = before.roots.get(chain), dict[HeadRef, NodeId]()
     for head in heads:
-        start, source = begun.get(head.digest, 0), before.root_of(head)
+        start = begun.get(head.digest, 0)
         awaited = {device for ref, device in out_of_reach.items() if ref != head.complete}
         if start == KEPT_APART or (head.device in awaited and head == before.newest[head.device]):
             continue
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
-                try:
-                    share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
-                    entries = list(share.entries)
-                    if head.device not in ended:  # its newest tree is not copied, and may use the same dots
-                        entries = await before.drive(reconcile(before.roots[head.device], source, entries))
-                    entries = await before.drive(reconcile(into, source, entries))
-                except NotFoundError:  # no member has these pages: what can be read of them was taken over
-                    if head.complete in out_of_reach:  # it would be given up, too
-                        continue
-                    return [TakenOver(Fold(head.digest, head.entries))]
-                done = start + len(share.entries) if share.entries else head.entries
-                return [TakenOver(Fold(head.digest, done), tuple(entries))]
+                return [await _read_entries(before, head, start, into, is_own=head.device in ended)]
+        except NotFoundError:  # no member has these pages: what can be read of them was taken over
+            if head.complete not in out_of_reach:  # else its fallback would be given up, too
+                return [TakenOver(Fold(head.digest, head.entries))]
         except (UnreachableError, TimeoutError):
             out_of_reach[head.ref] = head.device
         except IntegrityError:
             continue
     return []
+
+
+async def _read_entries(
+    before: CurrentContents, head: Head, start: int, into: PageRef | None, *, is_own: bool
+) -> TakenOver:
+    """Return the next entries of a branch from position `start` on, as they fit into the catalog at `into`."""
+    source = before.root_of(head)
+    share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
+    entries = list(share.entries)
+    if not is_own:  # the newest tree of another device is not copied, and may use the same dots
+        entries = await before.drive(reconcile(before.roots[head.device], source, entries))
+    entries = await before.drive(reconcile(into, source, entries))
+    done = start + len(share.entries) if share.entries else head.entries
+    return TakenOver(Fold(head.digest, done), tuple(entries))
