@@ -111,7 +111,9 @@ class Backups(Friends):
 
     async def rot(self, block, *names):
         """Flip a bit in the copies of a block, by default in all."""
-        data = bytes(await self.at("ann", lambda home: home.link.fetch(block)))
+        self.flip_bit(bytes(await self.at("ann", lambda home: home.link.fetch(block))), *names)
+
+    def flip_bit(self, data, *names):
         for name in names or self.circle.members:
             disk = self.circle.host(name).disk
             for file, content in disk.contents().items():
@@ -680,6 +682,25 @@ def test_a_file_that_is_deleted_before_a_backup_repairs_itself_stays_in_a_snapsh
         net.write(note=3000)
         assert (await net.back_up()).gone == 1
         assert [one.files for one in (await net.snapshots()).values()] == [1, 2, 1]
+
+
+@pytest.mark.full
+def test_a_backup_that_loses_its_own_listing_counts_each_new_file_once(among, monkeypatch):
+    @among()
+    async def story(net):
+        async def rot_once(home):
+            monkeypatch.setattr("capsa.api.backup.run.compact_if_due", mock.AsyncMock())
+            page = (await find_snapshots(home))[-1].record.listing.id
+            net.flip_bit(bytes(await home.link.fetch(page)))
+            with suppress(NotFoundError):
+                await home.link.fetch(page)
+
+        net.write(thesis=3000, letter=3000)
+        await net.back_up()
+        net.write(note=3000)
+        monkeypatch.setattr("capsa.api.backup.run.compact_if_due", rot_once)
+        done = await net.back_up()
+        assert (done.new, done.files, done.failed) == (1, 3, 0)
 
 
 @pytest.mark.full

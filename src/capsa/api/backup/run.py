@@ -212,7 +212,10 @@ async def _find_late_damage(connection: HomeConnection, done: BackupSummary) -> 
 
 
 async def _run_again(connection: HomeConnection, order: BackupOrder, first: BackupSummary) -> BackupSummary:
-    """Store what is lost of a `first` run again. Both runs count as one, in the summary and for the keep rules."""
+    """Store what is lost of a `first` run again, and sum up both runs as one.
+
+    The new snapshot replaces the first one, unless that shows something of its own.
+    """
 
     def report_failure(result: PutResult) -> None:
         if isinstance(result, FailedFile):
@@ -222,7 +225,9 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
     again = await _run(connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress))
     if first.snapshot is None or again.snapshot is None:
         return first
-    if not (again.changed or again.gone or again.failed):  # else the first snapshot shows something of its own
+    if again.new > again.files - first.files + again.gone:  # the first listing was lost, so every file seemed new
+        again.new, again.changes = max(0, again.files - first.files), {}
+    if not (again.changed or again.gone or again.failed):
         await _forget_replaced(connection, [first.snapshot.id], again.snapshot)
     return replace(
         again,
