@@ -280,6 +280,7 @@ def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_jo
         image = copy_disk(world, circle.host("ann").disk)
         circle.start("ann")
         await circle.met()
+        await circle.put("ann", {"both": b"of the later life"})
         await circle.put("ann", {"one": b"1"})
         for name in ("ben", "cat"):
             await circle.host(name).stop()
@@ -289,11 +290,12 @@ def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_jo
         await circle.put("ann", {"refused": b"2"})
         await circle.host("ann").stop()
         alone = {f"alone {number}": b"3" for number in range(5)}
-        await use(circle, world, image, alone, alone=True)
+        await use(circle, world, image, {"both": b"of the image, under the same dot"} | alone, alone=True)
         await circle.host("cat").stop()
         circle.start("ann")
         await asyncio.sleep(120)
         await circle.put("ann", {"meanwhile": b"4"})
+        await circle.run("ann", lambda client: remove(client, "both"))
         circle.start("cat")
         await circle.met()
         await asyncio.sleep(60)
@@ -304,7 +306,8 @@ def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_jo
 
 
 @pytest.mark.full
-def test_another_device_reads_the_last_complete_catalog_of_a_branch_whose_pages_were_refused() -> None:
+@pytest.mark.parametrize("offline", [2, 5])  # after five puts, the image has the highest head
+def test_another_device_reads_the_last_complete_catalog_of_a_branch_whose_pages_were_refused(offline) -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben"], copies=1)
         await circle.gather()
@@ -324,7 +327,7 @@ def test_another_device_reads_the_last_complete_catalog_of_a_branch_whose_pages_
         await circle.met()
         await circle.put("ann", {"refused": b"2"})
         await circle.host("ann").stop()
-        alone = {f"alone {number}": b"3" for number in range(5)}
+        alone = {f"alone {number}": b"3" for number in range(offline)}
         await use(circle, world, image, alone, alone=True)
         await restart_ben(10**8)
         circle.start("ann")

@@ -12,7 +12,7 @@ from typing import Final
 
 from capsa.client.catalog.current import Branch, CurrentContents
 from capsa.client.catalog.folds import TakenOver
-from capsa.core.catalog.branches import reconcile
+from capsa.core.catalog.branches import missing_from, reconcile
 from capsa.core.catalog.chains import is_closed
 from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
 from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
@@ -68,6 +68,9 @@ async def take_over_branch(
 
     Branches are the chains that this home has left (`ended`), and what the newest head of another device lacks: a copy
     of that home may never run again, and the other one releases pages that both need.
+
+    While a branch is out of reach, the newest head of its chain is copied, but not recorded as finished (`open_heads`
+    says why). Its entries cannot wait: a command could otherwise remove two versions that still share one dot.
     """
     heads = open_heads(before, ended) + [
         head
@@ -78,14 +81,19 @@ async def take_over_branch(
     into, out_of_reach = before.roots.get(chain), dict[HeadRef, NodeId]()
     for head in heads:
         start = begun.get(head.digest, 0)
-        awaited = {device for ref, device in out_of_reach.items() if ref != head.complete}
-        if start == KEPT_APART or (head.device in awaited and head == before.newest[head.device]):
+        if start == KEPT_APART:
             continue
+        unfinished = {device for ref, device in out_of_reach.items() if ref != head.complete}
+        stays_open = head.device in unfinished and head == before.newest[head.device]
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
-                return [await _read_entries(before, head, start, into, is_own=head.device in ended)]
+                share = await _read_entries(before, head, start, into, is_own=head.device in ended)
+                if not stays_open or share.fold.entries < head.entries:
+                    return [share]
+                if missing := await before.drive(missing_from(into, share.entries)):
+                    return [TakenOver(Fold(head.digest, start), tuple(missing))]
         except NotFoundError:  # no member has these pages: what can be read of them was taken over
-            if head.complete not in out_of_reach:  # else its fallback would be given up, too
+            if not stays_open and head.complete not in out_of_reach:  # else its fallback would be given up, too
                 return [TakenOver(Fold(head.digest, head.entries))]
         except (UnreachableError, TimeoutError):
             out_of_reach[head.ref] = head.device

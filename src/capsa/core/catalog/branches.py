@@ -23,7 +23,7 @@ from capsa.core.catalog.entries import (
     order_of,
 )
 from capsa.core.catalog.notes import describe
-from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
+from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError
@@ -49,7 +49,7 @@ def lacks(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
         if isinstance(page, Inner):
             ahead += reversed(places_in(page, below))
         else:
-            missing += yield from _count_missing(tree, page)
+            missing += len((yield from missing_from(tree, page.items)))
     return missing
 
 
@@ -66,14 +66,17 @@ def _leaves_of(root: PageRef | None) -> Steps[set[bytes]]:
     return found
 
 
-def _count_missing(tree: PageRef | None, leaf: Leaf) -> Steps[int]:
-    wanted = {order_of(entry): entry for entry in leaf.items}
-    cursor = Cursor(tree, KeyRange(leaf.items[0].key, leaf.items[-1].key + "\0"))
+def missing_from(tree: PageRef | None, entries: Sequence[StoredEntry]) -> Steps[list[StoredEntry]]:
+    """Return those entries that the tree at `tree` does not have."""
+    if not entries:
+        return []
+    wanted = {order_of(entry): entry for entry in entries}
+    cursor = Cursor(tree, KeyRange(min(wanted)[0], max(wanted)[0] + "\0"))
     while wanted and (found := (yield from cursor.next_leaf())):
         for entry in found:
             if wanted.get(order_of(entry)) == entry:
                 del wanted[order_of(entry)]
-    return len(wanted)
+    return list(wanted.values())
 
 
 def reconcile(into: PageRef | None, source: PageRef | None, share: Iterable[StoredEntry]) -> Steps[list[StoredEntry]]:

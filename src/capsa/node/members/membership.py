@@ -202,8 +202,7 @@ class Members(Component):
         read = {head.digest: head for head in self.chain.own.branches}
         read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
         ours = self.chain.own.device, *self.chain.own.ended
-        branches = [head for head in unmerged(read.values()) if head.device not in ours and head != best[head.chain]]
-        named = {head.complete for head in branches}
+        named = {head.complete for head in unmerged(read.values()) if head.device not in ours}
         read |= {head.digest: head for head in known.values() if head.ref in named}
         read |= {head.digest: head for head in best.values()}
         return sorted(unmerged(read.values()), key=lambda head: (head.device, head.sequence, head.digest))
