@@ -382,6 +382,31 @@ def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_t
         assert _read(net.folder / "back/docs") == net.shown[copied]
 
 
+@pytest.mark.parametrize("holder", ["full", full("asleep")])
+def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, holder):
+    @among(capacity=3_000_000)
+    async def story(net):
+        net.write(thesis=30_000, secret=3000)
+        copied = (await net.back_up()).snapshot.id
+        if holder == "asleep":
+            await net.switch_off("ben")
+        net.write(film=8_000_000)
+        await net.back_up(forget=LAST)
+        with pytest.raises(UnreachableError, match="without a copy"):
+            await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+        await net.at("ann", take_out, [KeyRange.only("docs/film")])  # only a snapshot without copies shows it
+        first, second = (await net.snapshots()).values()
+        assert (first.id, first.files, second.files) == (copied, 2, 2)
+        await net.back_up(forget=LAST)
+        if holder == "asleep":
+            await net.switch_on("ben")
+        await net.held_by_ben()
+        await net.switch_off("ann")
+        await net.add("laptop", of="ann")
+        await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
+        assert _read(net.folder / "back/docs") == net.shown[copied]
+
+
 def test_a_rewritten_snapshot_has_no_copies_until_its_finished_record_has(among, monkeypatch):
     @among()
     async def story(net):

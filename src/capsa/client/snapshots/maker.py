@@ -5,6 +5,7 @@ The snapshot before it, of the same folder and by the same device, gives it all 
 
 from __future__ import annotations
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
@@ -18,6 +19,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import Recorder
 from capsa.client.copies.replication import find_irreplaceable, glance_at_summary
 from capsa.client.files.blocks import blocks_of
+from capsa.client.needs.count import grade_snapshots
 from capsa.client.puts.file_writer import Files
 from capsa.client.snapshots.forget import TOGETHER, Forgetter
 from capsa.client.snapshots.listings import (
@@ -165,16 +167,21 @@ class SnapshotService:
         return await self._files.write(replace(new, state=SnapshotState.WHOLE).made_by(new.device, run))
 
     async def take_out(self, keys: Sequence[KeyRange], snapshots: Sequence[StoredSnapshot]) -> None:
-        """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
+        """Write these snapshots anew without some keys, and the later ones of their series, which keeps its order.
 
-        Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
-        Raises `UnreachableError` if one shows other files that cannot be claimed anew now.
+        Those of another device, which must be gone for good, become this one's, under their `maker`'s name: then its
+        whole series does. Raises `UnreachableError` if one shows other files that cannot be claimed anew now, or would
+        be left without copies on other computers.
         """
         await self._forgetter.check_whole()
         await self._forgetter.tidy()
         found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
-        series = {(one.device, one.prefix) for one in snapshots}
-        await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
+        first = {
+            (one.device, one.prefix): one.number if one.device == self._recorder.owner.device else 0
+            for one in sorted(snapshots, key=by_number, reverse=True)
+        }
+        some = [one for one in found if one.number >= first.get((one.device, one.prefix), math.inf)]
+        await self._claim_anew(some, found, keys)
         await self._forgetter.tidy()
 
     async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
@@ -261,6 +268,11 @@ class SnapshotService:
                 continue
             if moved is not _NONE_MOVED and await self._loses_copies(whole, old):
                 raise _kept_as_it_is()
+            if without and await self._loses_last_copy(StoredSnapshot(begun.entry, whole), old):
+                raise UnreachableError(
+                    "A snapshot would be left without a copy on another computer, so it stays as it is.",
+                    "Run the command again when its holders are online and have some room, or forget the snapshot.",
+                )
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
             )
@@ -276,6 +288,14 @@ class SnapshotService:
         return root is not None and bool(
             await find_irreplaceable(link, [(root.claim, one.claim) for one in pages.users])
         )
+
+    async def _loses_last_copy(self, new: StoredSnapshot, old: StoredSnapshot) -> bool:
+        """Whether other computers can restore a snapshot, but not the rewritten one that is to replace it."""
+        if not new.record.lacking and not await self._loses_copies(new.record, old):
+            return False
+        grading = await grade_snapshots(self._recorder.link, await self._recorder.contents(), [old, new])
+        copies = grading.copies(despite_damage=True)
+        return copies[new.id] < 1 <= copies[old.id]
 
     async def _recount(self, found: list[StoredSnapshot]) -> list[StoredSnapshot]:
         """Record of earlier snapshots, but for shared ones, that they have their copies now; return all as they are."""
