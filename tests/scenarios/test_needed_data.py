@@ -392,11 +392,11 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
             await net.switch_off("ben")
         net.write(film=8_000_000)
         await net.back_up(forget=LAST)
-        with pytest.raises(UnreachableError, match="without a copy"):
+        with pytest.raises(UnreachableError, match=f"1 snapshot, up to {copied[:8]}, could not be changed"):
             await net.at("ann", take_out, [KeyRange.only("docs/secret")])
         await net.at("ann", take_out, [KeyRange.only("docs/film")])  # only a snapshot without copies shows it
         first, second = (await net.snapshots()).values()
-        assert (first.id, first.files, second.files) == (copied, 2, 2)
+        assert (first.id, first.files, second.files) == (copied, 2, 1)
         await net.back_up(forget=LAST)
         if holder == "asleep":
             await net.switch_on("ben")

@@ -225,7 +225,8 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
     again = await _run(connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress))
     if first.snapshot is None or again.snapshot is None:
         return first
-    if again.new > again.files - first.files + again.gone:  # the first listing was lost, so every file seemed new
+    is_first_listing_lost = again.new > again.files - first.files + again.gone  # every file seemed new
+    if is_first_listing_lost:
         again.new, again.changes = max(0, again.files - first.files), {}
     if not (again.changed or again.gone or again.failed):
         await _forget_replaced(connection, [first.snapshot.id], again.snapshot)

@@ -90,6 +90,7 @@ async def take_over_branch(
                 share = await _read_entries(before, head, start, into, is_own=head.device in ended)
                 if not stays_open or share.fold.entries < head.entries:
                     return [share]
+                # The last entries record no progress, so they are read each time, but copied only once.
                 if missing := await before.drive(missing_from(into, share.entries)):
                     return [TakenOver(Fold(head.digest, start), tuple(missing))]
         except NotFoundError:  # no member has these pages: what can be read of them was taken over

@@ -5,7 +5,6 @@ The snapshot before it, of the same folder and by the same device, gives it all 
 
 from __future__ import annotations
 
-import math
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
@@ -56,6 +55,8 @@ from capsa.core.snapshots.record import (
     SnapshotState,
 )
 from capsa.core.snapshots.runs import RunRecord
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
@@ -167,22 +168,20 @@ class SnapshotService:
         return await self._files.write(replace(new, state=SnapshotState.WHOLE).made_by(new.device, run))
 
     async def take_out(self, keys: Sequence[KeyRange], snapshots: Sequence[StoredSnapshot]) -> None:
-        """Write these snapshots anew without some keys, and the later ones of their series, which keeps its order.
+        """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
 
-        Those of another device, which must be gone for good, become this one's, under their `maker`'s name: then its
-        whole series does. Raises `UnreachableError` if one shows other files that cannot be claimed anew now, or would
-        be left without copies on other computers.
+        Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
+        Raises `UnreachableError` if one shows other files that cannot be claimed anew now, or if one of these has to
+        stay as it is to keep its last copy on another computer.
         """
         await self._forgetter.check_whole()
         await self._forgetter.tidy()
         found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
-        first = {
-            (one.device, one.prefix): one.number if one.device == self._recorder.owner.device else 0
-            for one in sorted(snapshots, key=by_number, reverse=True)
-        }
-        some = [one for one in found if one.number >= first.get((one.device, one.prefix), math.inf)]
-        await self._claim_anew(some, found, keys)
+        series = {(one.device, one.prefix) for one in snapshots}
+        spared = await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
         await self._forgetter.tidy()
+        if showing := [one for one in snapshots if one.id in spared]:
+            raise _still_shown(showing)
 
     async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
         """Write the snapshots that devices made of folders anew, with versions that were `moved` to other packs.
@@ -239,12 +238,14 @@ class SnapshotService:
         found: Sequence[StoredSnapshot],
         without: Sequence[KeyRange] = (),
         moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
-    ) -> None:
+    ) -> set[str]:
         """Claim what `some` of all snapshots that were `found` show once more, `without` some keys.
 
         Each snapshot is written as a new one with the same name and time, in the order in which they were made. If
-        that is because versions were `moved`, it keeps its id.
+        that is because versions were `moved`, it keeps its id. Returns the ids of those that were spared, since taking
+        out the keys would leave them without a copy on another computer.
         """
+        spared = set[str]()
         last: dict[str, StoredSnapshot] = {}
         here = self._recorder.owner.device
         numbered = [one for one in found if one.device == here]
@@ -269,10 +270,8 @@ class SnapshotService:
             if moved is not _NONE_MOVED and await self._loses_copies(whole, old):
                 raise _kept_as_it_is()
             if without and await self._loses_last_copy(StoredSnapshot(begun.entry, whole), old):
-                raise UnreachableError(
-                    "A snapshot would be left without a copy on another computer, so it stays as it is.",
-                    "Run the command again when its holders are online and have some room, or forget the snapshot.",
-                )
+                spared.add(old.id)
+                continue
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
             )
@@ -280,6 +279,7 @@ class SnapshotService:
                 last[prefix] = written[0]
             else:  # another device has forgotten it meanwhile
                 await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in written])
+        return spared
 
     async def _loses_copies(self, new: SnapshotRecord, old: StoredSnapshot) -> bool:
         """Whether a page of a rewritten snapshot has fewer copies than the old one's root, as when a holder is full."""
@@ -455,6 +455,16 @@ def _kept_as_it_is() -> UnreachableError:
     return UnreachableError(
         "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
         "Run the command again when more nodes answer, or forget the snapshot.",
+    )
+
+
+def _still_shown(snapshots: Sequence[StoredSnapshot]) -> UnreachableError:
+    newest = max(snapshots, key=lambda one: one.created).id[:ID_SHOWN]
+    return UnreachableError(
+        f"{count_of(len(snapshots), 'snapshot')}, up to {newest}, could not be changed without losing the last copy on "
+        "another computer.",
+        "Run the command again when the holders are online and have a little room. Forgetting works now, but may cost "
+        "your only backup on other computers.",
     )
 
 
