@@ -64,6 +64,7 @@ class Scene:
         self.members: Container[OwnerId] = {PART.owner}
         self.has_room = True
         self.foreign: set[str] = set()
+        self.uncounted: set[bytes] = set()
 
     async def call(self, message: Message, *, timeout: float) -> Any:
         if isinstance(message, Inventory):
@@ -107,9 +108,9 @@ class Scene:
             rebalancer=SimpleNamespace(evicted=()),
             inheritance=None,
             claim_recovery=SimpleNamespace(
-                taking=lambda _: nullcontext(enter_result=()),
+                taking=lambda part: nullcontext(enter_result=self.uncounted.discard(part.digest) or ()),
                 review=lambda: asyncio.sleep(0),
-                uncounted=lambda: asyncio.sleep(0, set()),
+                uncounted=lambda: asyncio.sleep(0, set(self.uncounted)),
                 under_replicated=lambda: asyncio.sleep(0, set()),
                 count_copies_at=lambda node, part: asyncio.sleep(0),
             ),
@@ -308,6 +309,20 @@ def test_others_are_asked_once_after_each_head_of_another_copy_of_the_home() -> 
             scene.foreign.add(head)
             await scene.live(store, HOUR)
             assert scene.asked == asked
+
+    run(main())
+
+
+def test_a_stored_part_of_another_copy_of_the_home_is_counted_though_no_member_has_it() -> None:
+    async def main() -> None:
+        scene = Scene()
+        store = Forgetful(scene.stage)
+        await scene.put(store)
+        await store.claim(PART)
+        scene.parts, scene.uncounted = [], {PART.digest}
+        scene.foreign.add("01")
+        await scene.live(store, HOUR)
+        assert not scene.uncounted
 
     run(main())
 

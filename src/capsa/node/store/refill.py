@@ -170,6 +170,7 @@ class Refiller(Component):
                     asked.add(node)
                     left_out.add(node)
             await asyncio.sleep(pause)
+        await self._take_uncounted()
         if self._crowded:
             _log.warning("some blocks that belong here were not fetched: there is too little space")
             left_out |= asked
@@ -185,6 +186,13 @@ class Refiller(Component):
             await self._on_disk(self._state.set_value, _RESTORED, heads)
         await self._forget_lost()
         await self._on_disk(self._state.set_value, REFILLING, b"")
+
+    async def _take_uncounted(self) -> None:
+        """Count the stored parts of this home that no member has listed: nothing would make their missing copies."""
+        for digest in sorted(await self._claim_recovery.uncounted()):
+            if (part := await self._storage.readable_part(digest)) is not None:
+                with suppress(CapsaError):  # it is counted before its blocks are fetched
+                    await self._take_part(part, lost=False)
 
     async def _forget_lost(self) -> None:
         """Stop counting this home's parts that did not come back: from now on, the members are asked for them."""
