@@ -58,6 +58,7 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.runs import PINNED
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.node.blocks.pause import Pause
+from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.store.refill import Refiller
 from capsa.runtime import loop_time
@@ -380,6 +381,25 @@ def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_t
         await net.add("laptop", of="ann")
         await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
         assert _read(net.folder / "back/docs") == net.shown[copied]
+
+
+def test_a_full_holder_that_looks_for_surplus_copies_never_denies_the_only_ones(among, monkeypatch):
+    find_elsewhere, denied = Rebalancer._find_elsewhere, []
+
+    async def watch(self, part, among, *, surplus):
+        denied.append(any(map(self.is_leaving, part.ids)))  # what an audit at this moment would be told
+        return await find_elsewhere(self, part, among, surplus=surplus)
+
+    monkeypatch.setattr(Rebalancer, "_find_elsewhere", watch)
+
+    @among()
+    async def story(net):
+        net.write(thesis=30_000)
+        await net.back_up()
+        await net.switch_off("ben")
+        net.circle.change("ben", capacity=1000)
+        await net.switch_on("ben")
+        assert denied and not any(denied)
 
 
 @pytest.mark.parametrize("holder", ["full", full("asleep")])

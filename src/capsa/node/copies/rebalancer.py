@@ -16,6 +16,7 @@ from functools import partial
 from typing import Final
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, OwnerSize
@@ -74,6 +75,11 @@ class _Elsewhere(Struct, frozen=True):
     needs: Mapping[int, Need]
     counts_home: bool
     holders: Mapping[int, Set[NodeId]]
+
+    def only_ready(self, indexes: Set[int]) -> _Elsewhere:
+        """Return the same with all blocks needed but those that are ready and have these indexes."""
+        ready = [index for index in self.ready if index in indexes]
+        return replace(self, ready=ready, needed=sorted({*self.needed, *self.ready} - {*ready}))
 
 
 class Rebalancer(Component):
@@ -275,14 +281,17 @@ class Rebalancer(Component):
     ) -> AsyncIterator[_Elsewhere]:
         """Send other nodes what they lack of a part, and yield what they prove then.
 
-        While they are asked, and within the context, this node says that it holds nothing of the part. Of two nodes
-        that move the same blocks at the same time, at least one then sends a third a copy, or sees the other stay.
+        Blocks that seem ready to go are asked for a second time. Meanwhile, and within the context, this node says
+        that it does not hold them. Of two nodes that move the same blocks at the same time, at least one then sends a
+        third a copy, or sees the other stay. It never denies the other blocks: their home would count them as lost.
         """
         failed = set[NodeId]()
         while True:
-            self._in_doubt = frozenset(part.ids)
+            found = await find()
+            self._in_doubt = frozenset(_blocks_at(part, found.ready))
             try:
-                found = await find()
+                if found.ready:
+                    found = (await find()).only_ready(set(found.ready))
                 if not send or not (planned := self._sender.choose(part, found.needs, self._refusals, failed)):
                     yield found
                     return
