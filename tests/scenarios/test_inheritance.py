@@ -551,6 +551,24 @@ def test_snapshots_are_inherited_and_offloaded_with_their_files():
         assert (await estate.status()).underreplicated == 0
 
 
+@pytest.mark.gate
+def test_a_holder_of_a_file_counts_for_its_inherited_snapshot_only_with_the_snapshots_claim():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add()
+        await estate.circle.host("ben").stop()
+        made = await estate.circle.run("ann", lambda client: snapshots_of(client).make())
+        await asyncio.sleep(300)  # the laptop gets the copies in Ben's place
+        await estate.revoke()
+        await estate.start("ben")
+        await asyncio.sleep(SETTLED)
+        assert (await estate.status()).underreplicated == 0
+        film = (await view_of(estate.circle, "laptop", "film")).current
+        await estate.circle.host("ben").stop()
+        held = await holdings(estate.circle, "ben")
+        assert film.root in {block for claim, block in held if claim.startswith(made.record.batch)}
+
+
 @pytest.mark.full
 def test_a_snapshot_that_is_made_before_its_files_have_come_gets_its_copies_with_them():
     @scenario("ben")

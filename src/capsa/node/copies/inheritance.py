@@ -8,17 +8,19 @@ for a lost home (`capsa.node.copies.orphans`). They go on copying and moving suc
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Set
+from collections.abc import Sequence, Set
+from contextlib import suppress
 from typing import Final
 
 from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.copies.holder_status import bits_of, indexes_of
 from capsa.core.ids import ClaimId, NodeId
-from capsa.errors import NoSpaceError, NotFoundError, UnreachableError
+from capsa.core.messages import Claim, GetPart
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.releases import PendingReleases
-from capsa.node.copies.survey import Survey
+from capsa.node.copies.survey import NONCE_SIZE, Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
 
@@ -76,21 +78,37 @@ class Inheritance(Component):
         with self._copies.asking() as asking:
             asked, present = defaultdict(set, await self._survey.find(part, claims)), self._liveness.present()
             offered = {index for index, nodes in asked.items() if nodes}
-            for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
+            counted = await self._on_disk(self._copies.held, part.digest)
+            for node, bits in counted.items():
                 for index in indexes_of(bits) if node in present else ():
                     asked[index].add(node)
             found = await self._survey.prove(part.ids, asked, here=here)
-            answers = {
-                node: HeldBlocks(
-                    bits_of(found.lacking[node]), bits_of(i for i in asked if node in found.holders[i]), asking
-                )
-                for node in set().union(*asked.values())
-            }
+            answers: dict[NodeId, HeldBlocks] = {}
+            for node in sorted(set[NodeId]().union(*asked.values())):
+                proven = [index for index in sorted(asked) if node in found.holders[index]]
+                if proven and node not in counted and not await self._share_part(node, part, proven):
+                    proven = []
+                answers[node] = HeldBlocks(bits_of(found.lacking[node]), bits_of(proven), asking)
             await self._survey.record(part.digest, answers)
         gone = {index for index, block in enumerate(part.ids) if not found.holders[index] and block not in here}
         if not set(self._links.within_reach()).issuperset(self._members.others()):
             gone &= offered
         return claims - {part.blocks[index][2].claim for index in gone}
+
+    async def _share_part(self, node: NodeId, part: ClaimPart, indexes: Sequence[int]) -> bool:
+        """Give a part to a node that has these blocks of it, unless it has the part; return whether it has it then.
+
+        Otherwise the node keeps the blocks under another claim alone, and deletes them when that one is released.
+        """
+        with suppress(CapsaError):
+            session = await self._links.session(node)
+            try:
+                await session.call(GetPart(part.digest), timeout=self._timing.ask)
+            except (IntegrityError, NotFoundError):
+                claim = Claim(part.signed, tuple(indexes), self._entropy.take(NONCE_SIZE))
+                await session.call(claim, timeout=self._timing.transfer)
+            return True
+        return False
 
     async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
         """Whether one of the `takers`, or this disk, could take a missing copy: `recount` has holders read much."""
