@@ -99,7 +99,23 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [110082, 110158, 110302, 130005, 140418, 140285, 140051, 160045, 170018, 180276, 200059, 210125, 220498, 240028],
+    [
+        110082,
+        110158,
+        110302,
+        130005,
+        140418,
+        140285,
+        140051,
+        160045,
+        170018,
+        180276,
+        200059,
+        210125,
+        220498,
+        240028,
+        273436,
+    ],
     ids=[
         "a superseded schedule is lost",
         "a schedule was released",
@@ -115,6 +131,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "a snapshot's record is updated while its holder is full",
         "a lost computer's block reached a holder without its claim",
         "the compaction after a backup finds rot",
+        "a holder that lost its store reports the sums of its first hour",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

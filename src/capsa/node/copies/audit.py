@@ -84,6 +84,7 @@ class Auditor(Component):
 
     def met(self, node: NodeId) -> None:
         """Note that a session with a node opened: it may have come back without its copies."""
+        self._comparer.forget(node, self._config.owner)
         self._met.add(node)
 
     async def run(self) -> None:

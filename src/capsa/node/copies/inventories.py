@@ -176,6 +176,10 @@ class InventoryComparer(Component):
         finally:
             self._comparing.discard((node, owner))
 
+    def forget(self, node: NodeId, owner: OwnerId) -> None:
+        """Compare all parts next time. A node that has lost its store may report the same sums as before it filled."""
+        self._seen.pop((node, owner), None)
+
     async def _different(self, node: NodeId, parts: Sequence[bytes], expected: Expected) -> list[bytes]:
         """Return those of at most `SUMMED_MAX` parts that have another sum on a node than they should."""
         wanted = {digest: found for digest in parts if (found := await self._sum(digest, expected)) is not None}
