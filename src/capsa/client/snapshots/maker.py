@@ -171,8 +171,8 @@ class SnapshotService:
         """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
 
         Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
-        Raises `UnreachableError` if one shows other files that cannot be claimed anew now, or if one of these has to
-        stay as it is to keep its last copy on another computer.
+        Raises `UnreachableError` if a snapshot's other files cannot be claimed again now. Also raises it if a snapshot
+        still shows the keys, because rewriting it would lose its last copy on another computer.
         """
         await self._forgetter.check_whole()
         await self._forgetter.tidy()
