@@ -17,8 +17,8 @@ from capsa.core.claims import ClaimPart, check_receipt
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import BlockId, NodeId, OwnerId
-from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed
-from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed, GetPart
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
@@ -110,6 +110,22 @@ class CopySender(Component):
                 refusals.add(node, delivery.part.owner)
             elif error is not None:
                 self._blocks.notice_failure(node, error)
+
+    # --- as a holder or a home
+
+    async def share_part(self, part: ClaimPart, node: NodeId, indexes: Sequence[int]) -> None:
+        """Make sure that a node which has these blocks keeps them under this part; raise `CapsaError` if it does not.
+
+        It may have them under another claim alone, as a snapshot's are a file's, and delete them when that one ends.
+        """
+        session = await self._links.session(node)
+        try:
+            _, lacking = await self._get_receipt(session, part, indexes)
+        except (NoSpaceError, RefusedError):  # a node that takes nothing new may have the part already
+            await session.call(GetPart(part.digest), timeout=self._timing.ask)
+            return
+        if lacking:
+            raise NotFoundError("A node no longer has blocks that it has just proven.")
 
     # --- as the home
 

@@ -8,19 +8,18 @@ for a lost home (`capsa.node.copies.orphans`). They go on copying and moving suc
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence, Set
-from contextlib import suppress
+from collections.abc import Set
 from typing import Final
 
 from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.copies.holder_status import bits_of, indexes_of
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.messages import Claim, GetPart
-from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.releases import PendingReleases
-from capsa.node.copies.survey import NONCE_SIZE, Survey
+from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
 
@@ -31,7 +30,13 @@ class Inheritance(Component):
     """Keeps the records of inherited parts. `capsa.node.copies.inheritance_search` finds these."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, survey: Survey, fetcher: Fetcher, releases: PendingReleases
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        survey: Survey,
+        fetcher: Fetcher,
+        sender: CopySender,
+        releases: PendingReleases,
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
@@ -42,6 +47,7 @@ class Inheritance(Component):
         self._members = peers.members
         self._survey = survey
         self._fetcher = fetcher
+        self._sender = sender
         self._releases = releases
 
     async def take(self, part: ClaimPart) -> bool:
@@ -86,29 +92,17 @@ class Inheritance(Component):
             answers: dict[NodeId, HeldBlocks] = {}
             for node in sorted(set[NodeId]().union(*asked.values())):
                 proven = [index for index in sorted(asked) if node in found.holders[index]]
-                if proven and node not in counted and not await self._share_part(node, part, proven):
-                    proven = []
+                if proven and node not in counted:
+                    try:
+                        await self._sender.share_part(part, node, proven)
+                    except CapsaError:
+                        proven = []
                 answers[node] = HeldBlocks(bits_of(found.lacking[node]), bits_of(proven), asking)
             await self._survey.record(part.digest, answers)
         gone = {index for index, block in enumerate(part.ids) if not found.holders[index] and block not in here}
         if not set(self._links.within_reach()).issuperset(self._members.others()):
             gone &= offered
         return claims - {part.blocks[index][2].claim for index in gone}
-
-    async def _share_part(self, node: NodeId, part: ClaimPart, indexes: Sequence[int]) -> bool:
-        """Give a part to a node that has these blocks of it, unless it has the part; return whether it has it then.
-
-        Otherwise the node keeps the blocks under another claim alone, and deletes them when that one is released.
-        """
-        with suppress(CapsaError):
-            session = await self._links.session(node)
-            try:
-                await session.call(GetPart(part.digest), timeout=self._timing.ask)
-            except (IntegrityError, NotFoundError):
-                claim = Claim(part.signed, tuple(indexes), self._entropy.take(NONCE_SIZE))
-                await session.call(claim, timeout=self._timing.transfer)
-            return True
-        return False
 
     async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
         """Whether one of the `takers`, or this disk, could take a missing copy: `recount` has holders read much."""

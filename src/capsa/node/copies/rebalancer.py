@@ -25,8 +25,8 @@ from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
-from capsa.core.messages import LIST_MAX, GetPart, GivenUp
-from capsa.errors import CapsaError, NoSpaceError, RefusedError
+from capsa.core.messages import LIST_MAX, GivenUp
+from capsa.errors import CapsaError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.pause import Pause
@@ -346,20 +346,13 @@ class Rebalancer(Component):
             return needed
 
     async def _let_go(self, part: ClaimPart, found: _Elsewhere, indexes: Sequence[int]) -> None:
-        """Give a part to the nodes that hold these blocks in this one's place, and tell its home; raise if that fails.
-
-        They may have the blocks under another claim alone, as a snapshot's are a file's, and delete them when it ends.
-        """
-        planned, delivery = defaultdict[NodeId, list[int]](list), Delivery(part)
+        """Give a part to the nodes that hold these blocks in this one's place, and tell its home; raise on failure."""
+        held = defaultdict[NodeId, list[int]](list)
         for index in indexes:
             for node in sorted(found.holders.get(index, ())):
-                planned[node].append(index)
-        await self._sender.send(delivery, planned, self._refusals)
-        for node, error in delivery.errors.items():
-            if not isinstance(error, NoSpaceError | RefusedError):
-                raise error
-            session = await self._peers.links.session(node)  # one that takes nothing new may have the part
-            await session.call(GetPart(part.digest), timeout=self._timing.ask)
+                held[node].append(index)
+        for node, some in held.items():
+            await self._sender.share_part(part, node, some)
         if found.counts_home:
             await self._tell_home(part, indexes)
 

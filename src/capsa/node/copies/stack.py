@@ -44,7 +44,7 @@ class ReplicationStack:
         self.survey = survey = Survey(context, peers, placement, fetcher)
         copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
         self.releases = PendingReleases(context, peers, sender)
-        self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, self.releases)
+        self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, copy_sender, self.releases)
         self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance)
         self.inheritance_search = InheritanceSearch(context, peers, inheritance, self.replicator)
         self.replicator.awaits_sleepers = self.inheritance_search.awaits_sleepers
