@@ -37,7 +37,7 @@ ALL = 0b1100
     ],
 )
 def test_a_claim_with_receipts(status, at_home, whole, grade):
-    assert grade_own(CopyStatus(*status), at_home=at_home, whole=whole) is grade
+    assert grade_own(CopyStatus(*status, at_home=at_home), whole=whole) is grade
 
 
 @pytest.mark.parametrize(

@@ -71,14 +71,22 @@ def test_an_announced_absence_counts_only_while_another_copy_is_left(
 
 def test_of_an_offloaded_claim_one_more_node_has_the_homes_copy() -> None:
     claims = [ClaimRange(FIRST, 0, 2, 1, offloaded=True)]
-    assert count_copies(claims, {A: 0b11, B: 0b11, C: 0b11}, {A: PRESENT, B: OFFLINE}) == {FIRST: CopyStatus(2, 2, 1)}
-    assert count_copies(claims, {A: 0b11, B: 0b01}, {A: PRESENT, B: PRESENT}) == {FIRST: CopyStatus(1, 2)}
-    assert count_copies(claims, {}, {}) == {FIRST: CopyStatus(0, 2)}
+    assert count_copies(claims, {A: 0b11, B: 0b11, C: 0b11}, {A: PRESENT, B: OFFLINE}) == {
+        FIRST: CopyStatus(2, 2, 1, at_home=False)
+    }
+    assert count_copies(claims, {A: 0b11, B: 0b01}, {A: PRESENT, B: PRESENT}) == {
+        FIRST: CopyStatus(1, 2, at_home=False)
+    }
+    assert count_copies(claims, {}, {}) == {FIRST: CopyStatus(0, 2, at_home=False)}
 
 
 def test_of_several_the_one_that_lacks_most_is_the_worst_and_then_the_one_with_most_offline() -> None:
     assert worst([CopyStatus(2, 2), CopyStatus(3, 4), CopyStatus(4, 4)]) == CopyStatus(3, 4)
     assert worst([CopyStatus(4, 4), CopyStatus(4, 4, 2)]) == CopyStatus(4, 4, 2)
+
+
+def test_of_equal_counts_the_one_that_includes_the_home_is_the_worst():
+    assert worst([CopyStatus(1, 2, at_home=False), CopyStatus(1, 2)]).at_home
 
 
 @pytest.mark.full

@@ -22,11 +22,11 @@ def test_another_node_holds_the_copy_that_is_not_at_home(copies, at_home, wanted
     ("at_home", "holders", "online", "expected"),
     [
         (True, 0, 0, CopyStatus(1, 3)),
-        (False, 0, 0, CopyStatus(0, 3)),
+        (False, 0, 0, CopyStatus(0, 3, at_home=False)),
         (True, 2, 1, CopyStatus(3, 3, offline=1)),
-        (False, 2, 2, CopyStatus(2, 3)),
+        (False, 2, 2, CopyStatus(2, 3, at_home=False)),
         (True, 5, 4, CopyStatus(3, 3)),
-        (False, 5, 1, CopyStatus(3, 3, offline=2)),
+        (False, 5, 1, CopyStatus(3, 3, offline=2, at_home=False)),
     ],
 )
 def test_surplus_copies_are_not_counted(at_home, holders, online, expected):

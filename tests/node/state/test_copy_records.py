@@ -191,7 +191,7 @@ def test_an_offloaded_claim_is_counted_without_the_home_until_it_is_taken_back_o
 
     offloaded().add(parts[0].digest, {FILM: (9, 9), NOTE: (9,)}, BOTH)
     assert offloaded().whole([FILM, NOTE]) == {}
-    assert asked(reopen(), BOTH, FILM, NOTE) == [CopyStatus(2, 2), CopyStatus(1, 2)]
+    assert asked(reopen(), BOTH, FILM, NOTE) == [CopyStatus(2, 2), CopyStatus(1, 2, at_home=False)]
     assert reopen().under_replicated_claims(parts[0].digest) == [NOTE]
     offloaded().add(parts[1].digest, {FILM: (9, 9)}, BOTH)
     assert offloaded().whole([FILM, NOTE]) == {FILM: Redundancy(1, at_home=False)}
@@ -199,7 +199,7 @@ def test_an_offloaded_claim_is_counted_without_the_home_until_it_is_taken_back_o
     assert offloaded().database.rows("SELECT sum(blocks), sum(size) FROM offloaded") == [(5, 45)]
     offloaded().remove(parts[0].digest, [NOTE], BOTH)
     assert asked(reopen(), BOTH, NOTE) == [CopyStatus(2, 2)]
-    assert asked(reopen(), GONE, FILM) == [CopyStatus(1, 2)]
+    assert asked(reopen(), GONE, FILM) == [CopyStatus(1, 2, at_home=False)]
     reopen().end([FILM])
     assert offloaded().parts() == []
     offloaded().add(parts[0].digest, {FILM: (9, 9)}, BOTH)  # it was released meanwhile

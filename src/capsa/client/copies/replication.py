@@ -62,7 +62,7 @@ async def _estimate(link: HomeLink, claims: Sequence[ClaimId], grades: Sequence[
     released = (await link.ask(FindReleased(tuple(claims)), ReleasedFound)).indexes if grades else ()
     for place, (durable, wanted) in enumerate(zip(reply.durable, reply.wanted, strict=True)):
         at_home = place not in reply.offloaded
-        own = grade_own(CopyStatus(durable, wanted), at_home=at_home) if durable else Grade.UNKNOWN
+        own = grade_own(CopyStatus(durable, wanted, at_home=at_home)) if durable else Grade.UNKNOWN
         grade = grades[place] if grades else own
         goal = wanted - at_home if wanted else int(grade > Grade.ASLEEP)
         is_claimed = wanted > 0 or grade < Grade.UNKNOWN

@@ -66,9 +66,9 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
         return self.claimed and self.grade is not Grade.LOST and old.exact and self.remote >= old.remote
 
 
-def grade_own(status: CopyStatus, *, at_home: bool, whole: bool = True) -> Grade:
-    """Grade a claim by its receipts. Its copies count one `at_home`, which is gone unless the store is `whole`."""
-    away, gone = status.durable - at_home, at_home and not whole
+def grade_own(status: CopyStatus, *, whole: bool = True) -> Grade:
+    """Grade a claim by its receipts. A copy at home is gone unless the store is `whole`."""
+    away, gone = status.durable - status.at_home, status.at_home and not whole
     if status.durable <= gone:
         return Grade.LOST
     if not away:

@@ -15,13 +15,14 @@ from msgspec import Struct
 class CopyStatus(Struct, frozen=True):
     """The copies of a claim's worst block: how many are durable, how many are wanted, and how many are offline.
 
-    Both counts include the home's own, unless that was offloaded: then another node has it. Surplus copies are not
-    counted.
+    Both counts include the home's own copy if that block is `at_home`. Of a claim with several parts, some may be at
+    home while others are offloaded. Surplus copies are not counted.
     """
 
     durable: int
     wanted: int
     offline: int = 0
+    at_home: bool = True
 
     @property
     def under_replicated(self) -> bool:
@@ -65,9 +66,9 @@ class Redundancy(Struct, frozen=True, gc=False):
     def status(self, holders: int, online: int) -> CopyStatus:
         """Return the copies of a block with so many `holders` besides the home, of which some are `online`."""
         durable = min(holders, self.elsewhere)
-        return CopyStatus(durable + self.at_home, self.wanted, durable - min(online, durable))
+        return CopyStatus(durable + self.at_home, self.wanted, durable - min(online, durable), self.at_home)
 
 
 def worst(statuses: Iterable[CopyStatus]) -> CopyStatus:
     """Return the worst of several, at least one: of one claim's parts, or of a file and its pages."""
-    return min(statuses, key=lambda each: (each.durable - each.wanted, each.durable, -each.offline))
+    return min(statuses, key=lambda each: (each.durable - each.wanted, each.durable, -each.at_home, -each.offline))

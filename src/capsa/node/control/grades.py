@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -14,7 +14,7 @@ from capsa.core.control.commands import Done
 from capsa.core.copies import grades as g
 from capsa.core.copies.grades import Grade, KeptCount, Marks, Replication, grade_own, rest_after
 from capsa.core.copies.holder_status import SILENT, HolderStatus
-from capsa.core.copies.redundancy import CopyStatus, Redundancy
+from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId
 from capsa.errors import DiskError, NoSpaceError, ProtocolError
 from capsa.net.rpc import Answer
@@ -133,7 +133,6 @@ class GradeHandlers(Component):
             raise ProtocolError("Each claim needs its number of blocks.")
         own, _ = await self._damage.count(claims, self._liveness.holders())
         counted = await self._on_disk(self._copies.block_counts, claims)
-        offloaded = await self._on_disk(self._state.offloaded.whole, claims)
         watched, whole, sure = await self._census.grade(claims), await self._is_whole(), await self._is_sure()
         recorded, hoped = await self._count_with_absent(claims, own)
         uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
@@ -144,11 +143,11 @@ class GradeHandlers(Component):
         def describe(place: int, claim: bytes) -> Replication:
             status, receipts, hope, blocks = own[place], recorded[place], hoped[place], message.blocks[place]
             if status and receipts and hope and counted[place] >= blocks:
-                at_home = claim not in offloaded
-                grade = grade_own(status, at_home=at_home, whole=whole)
+                grade = grade_own(status, whole=whole)
                 # The unasked may have what a revoked computer stored, and holders that are off for long may return.
                 grade = min(grade, Grade.UNKNOWN) if unasked or hope.offline else grade
-                return Replication(grade, max(0, receipts.durable - at_home), status.wanted - at_home, exact=is_exact)
+                remote, goal = max(0, receipts.durable - receipts.at_home), receipts.wanted - receipts.at_home
+                return Replication(grade, remote, goal, exact=is_exact)
             found, known = watched.get(claim, (None, 0))
             if found is None or known < blocks or claim in released:
                 return Replication(missing, claimed=False, exact=sure, released=claim in released)
@@ -157,16 +156,17 @@ class GradeHandlers(Component):
         details = [describe(place, claim) for place, claim in enumerate(claims)]
         lost = {claims[place] for place, one in enumerate(details) if one.grade is Grade.LOST and one.claimed}
         if lost and whole:
-            better = await self._reconsider(sorted(lost), offloaded)
+            better = await self._reconsider(sorted(lost))
             details = [
                 replace(one, grade=better.get(claim, one.grade)) for claim, one in zip(claims, details, strict=True)
             ]
         return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
 
-    async def _reconsider(self, lost: Sequence[bytes], offloaded: Mapping[ClaimId, Redundancy]) -> dict[bytes, Grade]:
+    async def _reconsider(self, lost: Sequence[bytes]) -> dict[bytes, Grade]:
         """Return better grades for those claims without copies whose blocks other claims keep, or may keep."""
         members, found = set(self._members.others()), dict[bytes, Grade]()
         if not members.issubset(self._links.within_reach()):  # a snapshot may show the files of another computer
+            offloaded = await self._on_disk(self._state.offloaded.whole, lost)
             batches = await self._on_disk(self._state.offloaded.batches)
             adopted = {
                 claim for claim, wanted in offloaded.items() if not wanted.shed and claim[:BATCH_SIZE] in batches
