@@ -182,7 +182,10 @@ class Backups:
                 self._note_backup(how.home, puts, new[0] if run.snapshot and len(new) == 1 else None)
             return rule.mirror is not None and not (run.problem or run.failed or run.kept_back)
 
-        return await self._store(how, chance, store)
+        is_done = await self._store(how, chance, store)
+        if how.steps and how.kill is None:  # the node stores the schedule by itself, whatever becomes of a run
+            await self._cast.command(Command(how.home), store_settings)
+        return is_done
 
     async def _runs(self, connection: HomeConnection, home: str) -> dict[str, Snapshot]:
         """Return the snapshots of a computer's folder by their ids: a scheduled backup does not name its own."""
