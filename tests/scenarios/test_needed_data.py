@@ -18,6 +18,7 @@ from capsa.api.backup.run import BackupOrder, back_up
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
 from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.wait import wait_for_copies
 from capsa.api.copies.what_if import predict
 from capsa.api.files.put import NewFile, put_folder, write_several
 from capsa.api.files.run_snapshot import RunSnapshot
@@ -54,7 +55,7 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.record import SnapshotState
-from capsa.core.snapshots.rules import KeepRules
+from capsa.core.snapshots.rules import COMPLETE, KeepRules
 from capsa.core.snapshots.runs import PINNED
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.node.blocks.pause import Pause
@@ -232,6 +233,9 @@ def test_an_unreadable_snapshot_is_named_blocks_nothing_and_can_be_forgotten(amo
         assert damaged[:8] == stored.id[:8] and await net.damaged() == [damaged]
         restored = await net.at("ann", restore_folder, "docs", net.folder / "back", {})
         assert (restored.newer.id, restored.files) == (damaged, 2)
+        if part == "file":
+            with pytest.raises(NotFoundError, match=f"Snapshot {stored.id[:8]} is damaged"):
+                await net.at("ann", restore_folder, "docs", net.folder / "then", {"at": stored.id})
         (net.docs / "film").unlink()
         assert (await net.back_up()).exit_code == 0
         await net.at("ann", measure)
@@ -427,7 +431,7 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
         assert _read(net.folder / "back/docs") == net.shown[copied]
 
 
-def test_a_rewritten_snapshot_has_no_copies_until_its_finished_record_has(among, monkeypatch):
+def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copies(among, monkeypatch):
     @among()
     async def story(net):
         net.write(thesis=30_000, note=3000)
@@ -447,6 +451,15 @@ def test_a_rewritten_snapshot_has_no_copies_until_its_finished_record_has(among,
             patch.setattr(SnapshotFiles, "write_all", lose_ben_first)
             await net.at("ann", take_out, [KeyRange.only("docs/note")])
         assert await net.at("ann", copies) == [0]
+
+        [rewritten] = await net.snapshots()
+        net.write(film=8_000_000)
+        await net.back_up(forget=LAST)
+        net.circle.change("ben", capacity=1000)
+        await net.switch_on("ben")
+        await net.back_up(forget=LAST)
+        assert rewritten in await net.snapshots()
+        assert (await net.at("ann", copies))[0] == COMPLETE
 
 
 @pytest.mark.parametrize("name", ["thesis", full("film.mov")])
@@ -844,6 +857,24 @@ def test_the_backup_of_a_revoked_computer_is_named_though_its_schedule_is_lost(a
         assert "The backup of docs from ann is stopped" in (await net.health("laptop")).sentence
 
 
+@pytest.mark.parametrize("part", ["record", full("listing")])
+def test_a_snapshot_is_damaged_if_only_a_cache_has_its_released_metadata(among, part):
+    @among()
+    async def story(net):
+        net.write(thesis=3000)
+        await net.back_up()
+        await net.add("laptop", of="ann", capacity=0)
+        [stored] = await net.at("laptop", find_snapshots)
+        record, listing = stored.entry, stored.record.listing
+        block, claim = (record.root, record.claim) if part == "record" else (listing.id, listing.claim)
+        await net.at("laptop", lambda home: home.link.fetch(block, keep=True))
+        await net.at("ann", lambda home: home.files().recorder.release([claim]))
+        await net.health("laptop")
+        assert not await net.damaged("laptop")  # the bins have it
+        await net.held_by_ben()
+        assert await net.damaged("laptop") == [stored.id]
+
+
 def test_a_backup_stores_the_lost_record_of_the_schedule_again(among):
     @among()
     async def story(net):
@@ -1096,6 +1127,34 @@ def test_an_old_disk_image_releases_the_claims_of_a_later_command_that_died(amon
         assert await net.held_by_ben() < before + 50_000
 
 
+def test_an_old_disk_image_waits_for_the_copies_of_its_later_claims(among, monkeypatch):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        await net.switch_off("ann")
+        image = copy_disk(net.world, net.circle.host("ann").disk)
+        await net.switch_on("ann")
+        net.write(thesis=200_000)
+        await net.back_up()
+        await net.switch_off("ann")
+        net.circle.host("ann").disk = image
+        may_refill, run = asyncio.Event(), Refiller.run
+
+        async def run_later(self):
+            await may_refill.wait()
+            await run(self)
+
+        monkeypatch.setattr(Refiller, "run", run_later)
+        net.circle.start("ann")
+        await net.circle.met()
+        assert await net.at("ann", wait_for_copies, (), 5)
+        may_refill.set()
+        assert not await net.at("ann", wait_for_copies, (), 600)
+        assert not (await net.at("ann", verify_copies)).missing
+
+
+@pytest.mark.full
 def test_an_old_disk_image_counts_the_later_claims_that_reconciliation_fetched_first(among, monkeypatch):
     @among("ann ben cat")
     async def story(net):

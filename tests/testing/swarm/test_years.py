@@ -115,6 +115,9 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         220498,
         240028,
         273436,
+        274031,
+        274367,
+        275075,
     ],
     ids=[
         "a superseded schedule is lost",
@@ -132,6 +135,9 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "a lost computer's block reached a holder without its claim",
         "the compaction after a backup finds rot",
         "a holder that lost its store reports the sums of its first hour",
+        "a lost computer's released record is left only in its successor's cache",
+        "the first scheduled backup is killed before it stores the schedule",
+        "one part of an inherited claim has a local copy, and another has none",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

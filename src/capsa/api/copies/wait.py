@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
@@ -10,7 +11,9 @@ from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.client.copies.counts import VersionCopies, each_copies
 from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
+from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.files.names import Spellings
+from capsa.errors import UnknownKindError
 
 
 async def wait_for_copies(
@@ -32,6 +35,9 @@ async def wait_for_copies(
     if keys:
         contents = await connection.contents()
         waiting = [(await find_view(contents, key)).versions[0] for key in keys]
+    elif not unless_full:  # a disk image learns from the members that it stored more; a backup has asked them already
+        with suppress(UnknownKindError):
+            await link.ask(HearAll(), HeardAll)
     short, may_disregard = 0, not keys and connection.opened is not None
     async for last in looks(timeout):
         found = await find_copies(link, waiting, home=home)
@@ -40,14 +46,15 @@ async def wait_for_copies(
                 on_file(copies)
         lacking = [copies for copies in found if copies.under_replicated]
         waiting = [copies.version for copies in lacking]
-        work = await ask_unfinished(link)  # first: if nothing is being inherited, the count is complete
-        if may_disregard and not work.inheriting and any(not line.durable for line in work.short):
+        work = await ask_unfinished(link)  # first: once no claims are being fetched, the count is complete
+        is_counting = work.inheriting or work.catching_up
+        if may_disregard and not is_counting and any(not line.durable for line in work.short):
             await disregard_unnamed(link, await connection.contents())
             may_disregard = False
-        short = len(waiting) if keys else max(int(work.inheriting), (await ask_status(link)).underreplicated)
+        short = len(waiting) if keys else max(int(is_counting), (await ask_status(link)).underreplicated)
         if not short or (unless_full and (status := await ask_status(link)).refusing and not status.repair_size):
             break
-        if on_wait is not None and not work.inheriting:
+        if on_wait is not None and not is_counting:
             wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None

@@ -124,7 +124,7 @@ async def _estimate_copies(connection: HomeConnection, snapshots: Sequence[Store
         return []
     grading = await grade_snapshots(link, await connection.contents(), snapshots)
     recorded = {one.id: 0 if one.record.lacking else COMPLETE for one in snapshots}
-    counted = [grading.copies(), grading.copies(despite_damage=True)]
+    counted = [grading.copies(), grading.copies(despite_damage=True), grading.copies(with_records=False)]
     return [*counted] if grading.is_exact else [*counted, recorded]
 
 

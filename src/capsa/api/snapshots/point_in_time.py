@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import StoredFile, stored_file_of
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import Contents
@@ -24,9 +24,9 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences, content_of
-from capsa.core.snapshots.selector import means_latest, means_now, select_snapshots
+from capsa.core.snapshots.selector import ID_SHOWN, means_latest, means_now, select_snapshots, with_id
 from capsa.core.text.times import moment
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import NotFoundError, UnreachableError, UsageError
 
 When: TypeAlias = str | datetime | Snapshot
 """A snapshot, its name or id, or a day or time as people write them."""
@@ -72,11 +72,25 @@ async def look_back(
     if means_latest(when):  # an imported snapshot comes before all real runs, whatever its date is
         real = {one.prefix for one in snapshots if not one.imported}
         snapshots = [one for one in snapshots if not (one.imported and one.prefix in real)]
-    found = select_snapshots(when, snapshots, key, connection.clock.now())
+    try:
+        found = select_snapshots(when, snapshots, key, connection.clock.now())
+    except NotFoundError:
+        await _check_readable(connection, when)
+        raise
     contents = await open_snapshots(connection.link, found)
     on_found([Snapshot.of(one) for one in found])
     covered = tuple(sorted(one.prefix for one in found)) if all(one.prefix for one in found) else ()
     return replace(connection, view=contents, covered=covered)
+
+
+async def _check_readable(connection: HomeConnection, text: str) -> None:
+    """Raise if a text is the id of a snapshot that is listed, but whose record cannot be read."""
+    beginning = text.strip()[:ID_SHOWN]  # the rest of its id is in the record
+    for snapshot in map(Snapshot.of, with_id(beginning, await find_unreadable(connection))):
+        name = f"Snapshot {snapshot.id[:ID_SHOWN]}"
+        if snapshot.damaged:
+            raise NotFoundError(f"{name} is damaged: its record is lost.", "'capsa snapshots' lists the others.")
+        raise UnreachableError(f"No node that answers has {name.lower()}.", "Try again when more nodes are running.")
 
 
 def check_alone(at: When | None, what: str, version: object) -> None:

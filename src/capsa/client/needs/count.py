@@ -15,7 +15,9 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
 from capsa.client.snapshots.lookup import StoredSnapshot, is_whole_record
+from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
+from capsa.core.control.status import HoldersReply
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, Replication
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -32,6 +34,8 @@ class Grading:
         self._damaged = 0
         self._short: defaultdict[int, int] = defaultdict(int)
         """By a number of copies on other computers: the snapshots with a claim that has so many, and wants more."""
+        self._short_records: defaultdict[int, int] = defaultdict(int)
+        """The same for the claims of the snapshots' records, which `_short` leaves out."""
         self.is_exact = True
         """Whether no member that could not be asked may have copies that seem to be missing."""
 
@@ -61,9 +65,12 @@ class Grading:
         for need in lost:
             self._damaged |= need.snapshots
             certain.add(need.claim)
+        ended = (need for need, one in short if one.released or (one.grade is Grade.LOST and not one.claimed))
+        for need in await _find_only_cached(link, [one for one in ended if not one.version and one.device != home]):
+            self._damaged |= need.snapshots
         for need, replication in await self._with_earlier_records(short):
             if not replication.is_complete and (need.claim not in certain or need.claim == UNCLAIMED):
-                self._short[replication.remote] |= need.snapshots
+                (self._short_records if need.record else self._short)[replication.remote] |= need.snapshots
                 self.is_exact &= replication.exact
 
     async def _with_earlier_records(self, short: Sequence[tuple[Need, Replication]]) -> list[tuple[Need, Replication]]:
@@ -90,16 +97,27 @@ class Grading:
         """Return the snapshots that cannot be restored whole, whichever members are online."""
         return self._needed.select(self._damaged | self._needed.pages.lost)
 
-    def copies(self, *, despite_damage: bool = False) -> dict[str, int]:
+    def copies(self, *, despite_damage: bool = False, with_records: bool = True) -> dict[str, int]:
         """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`.
 
-        `despite_damage`, a snapshot with lost files is judged by its other files.
+        `despite_damage`, a snapshot with lost files is judged by its other files. Unless `with_records`, it is judged
+        as it will be once its record is copied, which even a full holder accepts in place of an earlier one.
         """
         found = dict.fromkeys((one.id for one in self._needed.snapshots), COMPLETE)
-        for copies, snapshots in sorted(self._short.items(), reverse=True):
+        short = [*self._short.items(), *(self._short_records.items() if with_records else ())]
+        for copies, snapshots in sorted(short, reverse=True):
             found |= dict.fromkeys((one.id for one in self._needed.select(snapshots)), copies)
         damaged = self._needed.select(self._needed.pages.lost) if despite_damage else self.damaged
         return found | dict.fromkeys((one.id for one in damaged), DAMAGED)
+
+
+async def _find_only_cached(link: HomeLink, metadata: Sequence[Need]) -> list[Need]:
+    """Return the records and pages that no claim and no bin keeps. This computer's cached copy may go at any moment."""
+    if not metadata or not await do_all_answer(link):
+        return []
+    reply = await link.ask(BinHolders(tuple(need.block for need in metadata)), HoldersReply)
+    kept = {index for line in reply.nodes for index in line.indexes}
+    return [need for index, need in enumerate(metadata) if index not in kept]
 
 
 async def grade_snapshots(link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot]) -> Grading:

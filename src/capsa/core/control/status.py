@@ -288,6 +288,9 @@ class UnfinishedReply(Message, frozen=True, array_like=True):
 
     `inheriting`: the members that answer are being asked for the claims of computers that the owner revoked; until
     then `short` is incomplete. `unasked` are the members that may have more of them.
+
+    `catching_up`: this home was restored from a disk image, and the members that answer are being asked for the claims
+    that it made after the image was taken. Until then `short` is incomplete, too.
     """
 
     code = 163
@@ -295,6 +298,7 @@ class UnfinishedReply(Message, frozen=True, array_like=True):
     refilling: bool
     inheriting: bool = False
     unasked: Away = ()
+    catching_up: bool = False
 
 
 class Balance(Message, frozen=True, array_like=True):

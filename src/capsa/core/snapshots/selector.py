@@ -61,7 +61,7 @@ def means_latest(text: str) -> bool:
 
 def means_snapshot(text: str, snapshots: Sequence[Dated]) -> bool:
     """Whether a text is the id of a snapshot, or a word for the newest."""
-    return text in _LATEST or bool(_with_id(text, snapshots))
+    return text in _LATEST or bool(with_id(text, snapshots))
 
 
 def check_snapshot_name(name: str) -> None:
@@ -82,7 +82,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
         raise NotFoundError("There are no snapshots yet.", "'capsa snapshot' makes one.")
     name = " ".join(text.split())
     latest = means_latest(name)  # whatever snapshots are called
-    named = _with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in (text, name)]
+    named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in (text, name)]
     until = None if named or latest else parse_moment(text, now, zone)
     if not named and until is None and not latest:
         named = [one for one in snapshots if one.name and " ".join(one.name.split()).lower() == name.lower()]
@@ -119,7 +119,7 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
     Raises `NotFoundError` if there is none, `UsageError` if there are several.
     """
     names = text, " ".join(text.split())
-    found = _with_id(text, snapshots) or [one for one in snapshots if one.name and one.name in names]
+    found = with_id(text, snapshots) or [one for one in snapshots if one.name and one.name in names]
     if not found and (until := parse_moment(text, now, zone)) is not None:
         if not _CLOCK.search(text):
             raise UsageError(
@@ -141,7 +141,8 @@ def shows(snapshot: Dated, asked: str) -> bool:
     return not prefix or f"{asked.rstrip('/')}/".startswith(f"{prefix}/")
 
 
-def _with_id(text: str, snapshots: Sequence[S]) -> list[S]:
+def with_id(text: str, snapshots: Sequence[S]) -> list[S]:
+    """Return the snapshots whose ids begin with a text, if that is as long as ids are shown."""
     begin = text.strip().lower()
     return [one for one in snapshots if one.id.startswith(begin)] if len(begin) >= ID_SHOWN else []
 

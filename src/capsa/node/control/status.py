@@ -166,11 +166,12 @@ class StatusHandlers(Component):
         ), ()
 
     async def _unfinished(self, session: Session, message: q.Unfinished, payload: memoryview) -> Answer:
+        catching_up = await self._maintenance.refiller.is_catching_up()
         lines = await self._on_disk(self._state.copies.under_replicated_summary)
         refilling = await self._on_disk(self._state.value, REFILLING)
         short, search = tuple(q.ShortLine(*line) for line in lines), self._replication.inheritance_search
         unasked = tuple(self._peers.liveness.away(search.unasked)[:LIST_MAX])
-        return q.UnfinishedReply(short, bool(refilling), search.under_way, unasked), ()
+        return q.UnfinishedReply(short, bool(refilling), search.under_way, unasked, catching_up), ()
 
     async def _examine(self, session: Session, message: q.Examine, payload: memoryview) -> Answer:
         peers, roster = self._peers, self._peers.members.roster

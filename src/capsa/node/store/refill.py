@@ -84,6 +84,10 @@ class Refiller(Component):
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         return self._config.serving and any(map(left_out.count, self._there() - self._asked))
 
+    async def is_catching_up(self) -> bool:
+        """Whether this home was restored from a disk image, and still fetches its later claims from those online."""
+        return bool(self._members.chain.foreign) and await self.is_pending()
+
     async def has_uncounted_copies(self) -> bool:
         """Whether this home was restored from a disk image, and some member has not shown its copies since."""
         if not self._members.chain.foreign:
