@@ -23,6 +23,7 @@ from capsa.core.control.commands import Done
 from capsa.core.control.copies import Disregard, Evict, Evicted
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
+from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.inheritance import Inheritance
 from capsa.stores.segments import SegmentStore
 from capsa.testing.world.inspection import holdings, lose_store
@@ -552,16 +553,24 @@ def test_snapshots_are_inherited_and_offloaded_with_their_files():
 
 
 @pytest.mark.gate
-def test_a_holder_of_a_file_counts_for_its_inherited_snapshot_only_with_the_snapshots_claim():
+@pytest.mark.parametrize("counted_by", ["this release", pytest.param("capsa 0.3.0", marks=pytest.mark.full)])
+def test_a_holder_of_a_file_counts_for_its_inherited_snapshot_only_with_the_snapshots_claim(counted_by, monkeypatch):
     @scenario("ben")
     async def _(estate):
         await estate.add()
         await estate.circle.host("ben").stop()
         made = await estate.circle.run("ann", lambda client: snapshots_of(client).make())
         await asyncio.sleep(300)  # the laptop gets the copies in Ben's place
-        await estate.revoke()
-        await estate.start("ben")
-        await asyncio.sleep(SETTLED)
+        with monkeypatch.context() as patch:
+            if counted_by == "capsa 0.3.0":
+                patch.setattr(CopySender, "share_part", lambda *_: asyncio.sleep(0))
+            await estate.revoke()
+            await estate.start("ben")
+            await asyncio.sleep(SETTLED)
+        if counted_by == "capsa 0.3.0":
+            await estate.circle.host("laptop").stop()
+            await estate.start("laptop")
+            await asyncio.sleep(SETTLED)
         assert (await estate.status()).underreplicated == 0
         film = (await view_of(estate.circle, "laptop", "film")).current
         await estate.circle.host("ben").stop()

@@ -296,6 +296,8 @@ class Auditor(Component):
 
         async def check(different: Sequence[bytes]) -> bool:
             await self._prove(node, [known[digest] for digest in different])
+            for digest in different:
+                await self._inheritance.confirm_part_at(node, digest)
             return True
 
         for _ in range(_TRIES_MAX):

@@ -14,7 +14,7 @@ from typing import Final
 from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.copies.holder_status import bits_of, indexes_of
 from capsa.core.ids import ClaimId, NodeId
-from capsa.errors import CapsaError, NoSpaceError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender
@@ -103,6 +103,18 @@ class Inheritance(Component):
         if not set(self._links.within_reach()).issuperset(self._members.others()):
             gone &= offered
         return claims - {part.blocks[index][2].claim for index in gone}
+
+    async def confirm_part_at(self, node: NodeId, digest: bytes) -> None:
+        """Give a part, if it is inherited, to a node that counts for it; stop counting a node that refuses it.
+
+        capsa 0.3.0 also counted nodes that kept the blocks under another claim alone.
+        """
+        part, held = await self._storage.readable_part(digest), await self._on_disk(self._copies.held, digest)
+        if part is not None and self._members.is_inherited(part) and node in held:
+            try:
+                await self._sender.share_part(part, node, indexes_of(held[node]))
+            except (IntegrityError, NotFoundError):
+                await self._survey.record(digest, {node: HeldBlocks(held[node], 0)})
 
     async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
         """Whether one of the `takers`, or this disk, could take a missing copy: `recount` has holders read much."""

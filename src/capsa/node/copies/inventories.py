@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, TypeAlias
@@ -143,6 +143,8 @@ class InventoryComparer(Component):
         self._features = peers.features
         self._seen: dict[tuple[NodeId, OwnerId], bytes] = {}
         """Sums in which every difference was checked."""
+        self._returns = Counter[NodeId]()
+        """How often each node has returned. A comparison that began before the last return is not remembered."""
         self._comparing: set[tuple[NodeId, OwnerId]] = set()
         self._pausing = asyncio.Lock()
 
@@ -161,7 +163,7 @@ class InventoryComparer(Component):
             await self._links.session(node)  # which tells its features
             if not self._features.can(node, SUMS):
                 return True
-            before = self._seen.get((node, owner), b"")
+            before, returns = self._seen.get((node, owner), b""), self._returns[node]
             if not isinstance(reply := await self._links.ask(node, GetSums(owner, root_of(before))), Sums):
                 raise ProtocolError("A node sent an unexpected answer when asked for sums.")
             if reply.root in (b"", root_of(before)):
@@ -170,7 +172,8 @@ class InventoryComparer(Component):
             for some in batched([part for part in parts if group_of(part) in groups], SUMMED_MAX):
                 if different := await self._different(node, some, expected):
                     whole &= await check(different)
-            if whole and ((node, owner) in self._seen or len(self._seen) < self._seen_max):
+            has_room = (node, owner) in self._seen or len(self._seen) < self._seen_max
+            if whole and has_room and returns == self._returns[node]:
                 self._seen[node, owner] = reply.sums
             return True
         finally:
@@ -179,6 +182,7 @@ class InventoryComparer(Component):
     def forget(self, node: NodeId, owner: OwnerId) -> None:
         """Compare all parts next time. A node that has lost its store may report the same sums as before it filled."""
         self._seen.pop((node, owner), None)
+        self._returns[node] += 1
 
     async def _different(self, node: NodeId, parts: Sequence[bytes], expected: Expected) -> list[bytes]:
         """Return those of at most `SUMMED_MAX` parts that have another sum on a node than they should."""

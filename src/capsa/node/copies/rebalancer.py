@@ -77,7 +77,7 @@ class _Elsewhere(Struct, frozen=True):
     holders: Mapping[int, Set[NodeId]]
 
     def only_ready(self, indexes: Set[int]) -> _Elsewhere:
-        """Return the same with all blocks needed but those that are ready and have these indexes."""
+        """Return a result in which only ready blocks with these indexes may be deleted, and the rest is needed."""
         ready = [index for index in self.ready if index in indexes]
         return replace(self, ready=ready, needed=sorted({*self.needed, *self.ready} - {*ready}))
 
