@@ -27,7 +27,7 @@ from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
-from capsa.api.publications.sharing import share
+from capsa.api.publications.sharing import share, view_shared
 from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot, snapshot_service
@@ -44,12 +44,14 @@ from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.client.puts.walk import walk
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backups import VERSION, SettingsRecord
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.files.caps import parse_cap
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id
@@ -57,7 +59,7 @@ from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import COMPLETE, KeepRules
 from capsa.core.snapshots.runs import PINNED
-from capsa.errors import NotFoundError, UnreachableError
+from capsa.errors import NotFoundError, RefusedError, UnreachableError
 from capsa.node.blocks.pause import Pause
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
@@ -416,7 +418,7 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
             await net.switch_off("ben")
         net.write(film=8_000_000)
         await net.back_up(forget=LAST)
-        with pytest.raises(UnreachableError, match=f"1 snapshot, up to {copied[:8]}, could not be changed"):
+        with pytest.raises(UnreachableError, match=f"still in 1 snapshot, up to {copied[:8]}"):
             await net.at("ann", take_out, [KeyRange.only("docs/secret")])
         await net.at("ann", take_out, [KeyRange.only("docs/film")])  # only a snapshot without copies shows it
         first, second = (await net.snapshots()).values()
@@ -429,6 +431,41 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
         await net.add("laptop", of="ann")
         await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
         assert _read(net.folder / "back/docs") == net.shown[copied]
+
+
+def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(among):
+    @among()
+    async def story(net):
+        net.write(note=3000)
+        await net.back_up()
+        shared = await net.at("ann", share, ("docs",), folders=True)
+        net.write(secret=3000)
+        await net.back_up()
+        await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+        await net.held_by_ben()
+
+        async def read(home):
+            return [view.key async for view in (await view_shared(home, parse_cap(shared.cap))).view.scan("")]
+
+        assert [key.rpartition("/")[2] for key in await net.at("ben", read)] == ["note"]
+
+
+@pytest.mark.full
+def test_taking_a_file_out_while_the_holder_sleeps_does_not_make_a_pause_count_for_keep_within(among):
+    @among()
+    async def story(net):
+        for day in range(5):
+            net.write(note=3000 + 2 * day)
+            await net.back_up()
+            net.pass_days(1)
+        await net.switch_off("ben")
+        net.pass_days(20)
+        net.write(secret=3000)
+        await net.back_up()
+        with mock.patch.object(SnapshotService, "_write", autospec=True, side_effect=SnapshotService._write) as write:
+            await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+        assert write.call_count == 2  # the first of the copied snapshots, and the one that has the file
+        assert not (await net.at("ann", forget_snapshots, SnapshotChoice(), KeepRules(within=7 * DAY))).forgotten
 
 
 def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copies(among, monkeypatch):
@@ -1127,6 +1164,24 @@ def test_an_old_disk_image_releases_the_claims_of_a_later_command_that_died(amon
         assert await net.held_by_ben() < before + 50_000
 
 
+def test_waiting_on_an_old_disk_image_asks_for_a_running_node(among):
+    @among()
+    async def story(net):
+        await net.put("ann", "first", 3000)
+        await net.switch_off("ann")
+        image = copy_disk(net.world, net.circle.host("ann").disk)
+        await net.switch_on("ann")
+        await net.put("ann", "second", 3000)
+        await net.switch_off("ann")
+        net.circle.host("ann").disk = image
+        net.circle.change("ann", serving=False)
+        net.circle.start("ann")
+        await asyncio.sleep(30)
+        with pytest.raises(RefusedError, match="only a running node"):
+            await net.at("ann", wait_for_copies, (), None)
+
+
+@pytest.mark.full
 def test_an_old_disk_image_waits_for_the_copies_of_its_later_claims(among, monkeypatch):
     @among()
     async def story(net):

@@ -13,7 +13,7 @@ from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.files.names import Spellings
-from capsa.errors import UnknownKindError
+from capsa.errors import RefusedError, UnknownKindError
 
 
 async def wait_for_copies(
@@ -29,7 +29,8 @@ async def wait_for_copies(
 
     `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
     missing, with the most copies that are wanted and the number of nodes that are online. With `unless_full`, the wait
-    also ends once holders are out of space and no copy is being sent.
+    also ends once holders are out of space and no copy is being sent. Raises `RefusedError` if the home was restored
+    from a disk image, and no node runs in it.
     """
     link, home, waiting = connection.link, connection.home.node, []
     if keys:
@@ -47,14 +48,19 @@ async def wait_for_copies(
         lacking = [copies for copies in found if copies.under_replicated]
         waiting = [copies.version for copies in lacking]
         work = await ask_unfinished(link)  # first: once no claims are being fetched, the count is complete
-        is_counting = work.inheriting or work.catching_up
-        if may_disregard and not is_counting and any(not line.durable for line in work.short):
+        if work.catching_up and not unless_full and not (await ask_status(link)).serving:
+            raise RefusedError(
+                "This computer was restored from a disk image, and only a running node can count the later copies.",
+                "Run 'capsa up', then 'capsa wait'.",
+            )
+        is_fetching_claims = work.inheriting or work.catching_up
+        if may_disregard and not is_fetching_claims and any(not line.durable for line in work.short):
             await disregard_unnamed(link, await connection.contents())
             may_disregard = False
-        short = len(waiting) if keys else max(int(is_counting), (await ask_status(link)).underreplicated)
+        short = len(waiting) if keys else max(int(is_fetching_claims), (await ask_status(link)).underreplicated)
         if not short or (unless_full and (status := await ask_status(link)).refusing and not status.repair_size):
             break
-        if on_wait is not None and not is_counting:
+        if on_wait is not None and not work.inheriting:
             wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None

@@ -112,7 +112,7 @@ class Grading:
 
 
 async def _find_only_cached(link: HomeLink, metadata: Sequence[Need]) -> list[Need]:
-    """Return the records and pages that no claim and no bin keeps. This computer's cached copy may go at any moment."""
+    """Return the records and pages that no other node has, and no claim keeps here: they may go at any moment."""
     if not metadata or not await do_all_answer(link):
         return []
     reply = await link.ask(BinHolders(tuple(need.block for need in metadata)), HoldersReply)

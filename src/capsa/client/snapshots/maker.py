@@ -178,10 +178,13 @@ class SnapshotService:
         await self._forgetter.tidy()
         found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
         series = {(one.device, one.prefix) for one in snapshots}
-        spared = await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
+        showing = {one.id for one in snapshots}
+        some = [one for one in found if (one.device, one.prefix) in series]
+        some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
+        spared = await self._claim_anew(some, found, keys, showing=showing)
         await self._forgetter.tidy()
-        if showing := [one for one in snapshots if one.id in spared]:
-            raise _still_shown(showing)
+        if unchanged := [one for one in snapshots if one.id in spared]:
+            raise _still_shown(unchanged)
 
     async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
         """Write the snapshots that devices made of folders anew, with versions that were `moved` to other packs.
@@ -238,19 +241,21 @@ class SnapshotService:
         found: Sequence[StoredSnapshot],
         without: Sequence[KeyRange] = (),
         moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
+        showing: Collection[str] = (),
     ) -> set[str]:
-        """Claim what `some` of all snapshots that were `found` show once more, `without` some keys.
+        """Claim what `some` of all snapshots that were `found` show once more, `without` keys that some are `showing`.
 
         Each snapshot is written as a new one with the same name and time, in the order in which they were made. If
         that is because versions were `moved`, it keeps its id. Returns the ids of those that were spared, since taking
         out the keys would leave them without a copy on another computer.
         """
-        spared = set[str]()
+        spared, rewritten = set[str](), set[str]()
         last: dict[str, StoredSnapshot] = {}
         here = self._recorder.owner.device
         numbered = [one for one in found if one.device == here]
-        for old in sorted(some, key=lambda one: (one.device == here, one.device, one.number)):
-            if old.record.state is not SnapshotState.WHOLE:
+        whole_ones = [one for one in some if one.record.state is SnapshotState.WHOLE]
+        for old in sorted(whole_ones, key=lambda one: (one.device == here, one.device, one.number)):
+            if old.id in spared:
                 continue
             prefix = old.prefix
             record = replace(self._begin(prefix, old.name, numbered), created=old.created)
@@ -270,8 +275,12 @@ class SnapshotService:
             if moved is not _NONE_MOVED and await self._loses_copies(whole, old):
                 raise _kept_as_it_is()
             if without and await self._loses_last_copy(StoredSnapshot(begun.entry, whole), old):
-                spared.add(old.id)
+                # The other copied snapshots would hardly fare better. Those with the keys are tried until one fails.
+                copied = await self._find_copied([one for one in whole_ones if one.id not in rewritten])
+                spared |= {old.id, *(copied if old.id in showing else copied.difference(showing))}
+                numbered.remove(begun)
                 continue
+            rewritten.add(old.id)
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
             )
@@ -293,9 +302,12 @@ class SnapshotService:
         """Whether other computers can restore a snapshot, but not the rewritten one that is to replace it."""
         if not new.record.lacking and not await self._loses_copies(new.record, old):
             return False
-        grading = await grade_snapshots(self._recorder.link, await self._recorder.contents(), [old, new])
-        copies = grading.copies(despite_damage=True)
-        return copies[new.id] < 1 <= copies[old.id]
+        return await self._find_copied([old, new]) == {old.id}
+
+    async def _find_copied(self, snapshots: Sequence[StoredSnapshot]) -> set[str]:
+        """Return the ids of those snapshots that other computers can restore, apart from files that are lost."""
+        grading = await grade_snapshots(self._recorder.link, await self._recorder.contents(), snapshots)
+        return {name for name, copies in grading.copies(despite_damage=True).items() if copies >= 1}
 
     async def _recount(self, found: list[StoredSnapshot]) -> list[StoredSnapshot]:
         """Record of earlier snapshots, but for shared ones, that they have their copies now; return all as they are."""
@@ -461,10 +473,10 @@ def _kept_as_it_is() -> UnreachableError:
 def _still_shown(snapshots: Sequence[StoredSnapshot]) -> UnreachableError:
     newest = max(snapshots, key=lambda one: one.created).id[:ID_SHOWN]
     return UnreachableError(
-        f"{count_of(len(snapshots), 'snapshot')}, up to {newest}, could not be changed without losing the last copy on "
-        "another computer.",
-        "Run the command again when the holders are online and have a little room. Forgetting works now, but may cost "
-        "your only backup on other computers.",
+        f"The files are still in {count_of(len(snapshots), 'snapshot')}, up to {newest}: a change now would lose the "
+        "last copy on another computer.",
+        "Run the command again when the holders are online and have a little space. 'capsa forget ID' works now, but "
+        "may cost your only backup on other computers.",
     )
 
 

@@ -210,7 +210,7 @@ def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[
         if place:
             next_one = newest_first[place - 1]
             pause = next_one.created - one.created
-            # Snapshots between these two may be gone. If the pause is too long even for them, one step of it was.
+            # Snapshots between these two may be gone. Their number tells whether there must have been a long pause.
             steps = max(1, next_one.number - one.number) if next_one.device == one.device else 1
             passed += 0 if pause > steps * seconds else pause
         if passed >= seconds:

@@ -85,8 +85,8 @@ class Refiller(Component):
         return self._config.serving and any(map(left_out.count, self._there() - self._asked))
 
     async def is_catching_up(self) -> bool:
-        """Whether this home was restored from a disk image, and still fetches its later claims from those online."""
-        return bool(self._members.chain.foreign) and await self.is_pending()
+        """Whether this home was restored from a disk image, and has yet to fetch its later claims from members."""
+        return bool(self._members.chain.foreign and self._members.others()) and await self.is_pending()
 
     async def has_uncounted_copies(self) -> bool:
         """Whether this home was restored from a disk image, and some member has not shown its copies since."""
