@@ -93,4 +93,4 @@ async def test_status_counts_them(tmp_path: Path) -> None:
             "1 invite was used by more than one person.",
         ]
         [joining] = told(forks=1, joining=True)
-        assert "The next 'capsa put' joins what both stored" in joining
+        assert "The next backup or 'capsa put' joins what both stored" in joining

@@ -128,7 +128,7 @@ def test_keys_that_are_elsewhere(duplicate: bool, forks: int, alarms: int, found
 
 @pytest.mark.parametrize(
     ("joining", "joined", "says"),
-    [(False, 0, []), (True, 0, ["next 'capsa put'"]), (False, 10**9, ["have been joined"]), (False, 10**9 - 10**7, [])],
+    [(False, 0, []), (True, 0, ["next backup"]), (False, 10**9, ["have been joined"]), (False, 10**9 - 10**7, [])],
 )
 def test_another_copy_of_this_home_is_told_of_for_a_month(joining: bool, joined: int, says: list[str]) -> None:
     findings = check_copies_of_home(joining=joining, joined=joined, now=10**9 + 60)

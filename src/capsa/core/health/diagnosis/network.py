@@ -330,8 +330,8 @@ def describe_copies(*, joining: bool, joined: int, now: float) -> str:
     """Say what became of another copy of this home, if one was in use within the last month; else return nothing."""
     if joining:
         return (
-            "Another copy of this home was in use, or an old one was put back. The next 'capsa put' joins what both "
-            "stored. Nothing is lost."
+            "Another copy of this home was in use, or an old one was put back. The next backup or 'capsa put' joins "
+            "what both stored. Nothing is lost."
         )
     if joined and now - joined < _TOLD_SECONDS:
         return (
