@@ -123,7 +123,9 @@ def test_put_works_but_mirrors_nothing(desktop, tmp_path):
 def test_the_id_under_which_a_copied_home_writes_can_be_revoked(tmp_path):
     async def add_chain():
         async with connect_home(tmp_path / "home", unlock=unlock_with(None)) as home:
-            device, statements = new_chain(home.keys, home.home.network, bytes(32), int(home.clock.now()))
+            device, statements = new_chain(
+                home.keys, home.home.network, home.home.node, bytes(32), int(home.clock.now())
+            )
             await home.link.ask(PublishStatements(statements), StatementsPublished)
             return format_id(device)[:12]
 

@@ -48,13 +48,15 @@ from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backups import VERSION, SettingsRecord
+from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.caps import parse_cap
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.restore_paths import Selection
-from capsa.core.ids import block_id
+from capsa.core.ids import block_id, format_id
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import COMPLETE, KeepRules
@@ -636,6 +638,35 @@ def test_an_old_disk_image_that_was_used_offline_goes_on_while_a_holder_is_away(
             net.write(thesis=40_000)
             assert not (await net.back_up()).failed
         await net.check_restores()
+
+
+def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
+    @among()
+    async def story(net):
+        await net.put("ann", "first", 3000)
+        await net.switch_off("ann")
+        image = copy_disk(net.world, net.circle.host("ann").disk)
+        await net.switch_on("ann")
+        await net.put("ann", "second", 3000)
+        await net.switch_off("ann")
+        net.circle.host("ann").disk = image
+        net.world.network.partition(["ann"], ["ben"])
+        net.circle.start("ann")
+        await net.circle.put("ann", {"alone": b"1"})
+        net.world.network.heal()
+        await asyncio.sleep(120)
+        await net.put("ann", "joined", 3000)
+        chain = (await net.at("ann", lambda home: home.link.ask(TellChain(), ChainReply))).device
+        assert format_id(chain) != net.node("ann")
+        await net.add("laptop", of="ann")
+
+        async def is_revoked(home):
+            return (await home.link.ask(TellDevice(chain), DeviceReport)).revoked
+
+        assert not await net.at("laptop", is_revoked)
+        await net.switch_off("ann")
+        await net.at("laptop", revoke, net.node("ann"), now=True)
+        assert await net.at("laptop", is_revoked)
 
 
 @pytest.mark.parametrize("holder", ["is online", full("returns later")])

@@ -10,6 +10,7 @@ from capsa.core.encoding import decode, encode
 from capsa.core.gossip.sync import Gossip
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
+from capsa.core.members.features import said_features
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import found, network_id
 from capsa.core.signatures import decode_signed, encode_signed
@@ -78,9 +79,10 @@ def test_the_end_of_a_chain_is_the_same_whoever_signs_it_and_members_forget_all_
 def test_a_new_chain_is_the_owners_and_no_node() -> None:
     founding = found(KEYS.signing, nonce=bytes(16), created=1)
     network = network_id(founding)
-    device, statements = new_chain(KEYS, network, b"s" * 32, 1)
+    device, statements = new_chain(KEYS, network, b"h" * 32, b"s" * 32, 1)
     gossip = Gossip(encode_signed(founding), Roster.evaluate)
     gossip.learn(statements=statements)
     assert gossip.roster.owner_of(device) == KEYS.owner
     assert not gossip.roster.nodes and not gossip.roster.owners_without(())
     assert decode_signed(statements[1]).signer == device
+    assert said_features(gossip.statements())[device].home == b"h" * 32

@@ -55,7 +55,7 @@ def test_a_later_statement_of_features_is_read_and_one_that_cannot_be_is_passed_
     """Nodes of capsa 0.1.0 know no such kind, and pass on all of it there."""
     gossip = Gossip(encode_signed(CAST.founding), Roster.evaluate)
     gossip.absorb(Sync(statements=tuple(map(encode_signed, CAST.statements))))
-    further = sign(CAST.device("ann"), "features", CAST.network, b"\x93\x91\xa3new\x05\xa4more")
+    further = sign(CAST.device("ann"), "features", CAST.network, b"\x94\x91\xa3new\x05\xc4\x00\xa4more")
     unread = sign(CAST.device("ben"), "features", CAST.network, b"\x93\x05\x05\x05")
     learned = gossip.absorb(Sync(others=(encode_signed(further), encode_signed(unread))))
     assert set(learned.news().statements) == {encode_signed(further), encode_signed(unread)}

@@ -10,7 +10,7 @@ import msgspec
 
 from capsa.core.catalog.heads import Floors, Head, HeadRef, keep, make_head, newest, open_root
 from capsa.core.claims import ClaimPart, ReleaseNote, check_receipt, make_part, make_release
-from capsa.core.encoding import encode
+from capsa.core.encoding import encode, without_added
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import ID_SIZE, Buffer, NetworkId
 from capsa.core.keys import SigningKey
@@ -74,7 +74,8 @@ def _statement(data: bytes) -> None:
     verify_statement(signed, NETWORK)
     body = read_statement(signed)
     assert (body is None) == (kind == "oath")
-    assert body is None or encode(body) == signed.body or (kind == "features" and _is_grown(signed.body, encode(body)))
+    known = encode(without_added(body, 1) if kind == "features" else body)
+    assert body is None or known == signed.body or (kind == "features" and _is_grown(signed.body, known))
     roster = Roster.evaluate(NETWORK, [*CAST.statements, signed])
     assert roster.is_member(roster.founder)
     for node, owner in roster.nodes.items():

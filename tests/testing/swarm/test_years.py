@@ -118,6 +118,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         274031,
         274367,
         275075,
+        276249,
     ],
     ids=[
         "a superseded schedule is lost",
@@ -138,6 +139,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "a lost computer's released record is left only in its successor's cache",
         "the first scheduled backup is killed before it stores the schedule",
         "one part of an inherited claim has a local copy, and another has none",
+        "a lost computer had forked, and its last catalog reached no holder",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

@@ -178,7 +178,7 @@ class Recorder:
     async def _change_chain(self, session: Session) -> None:
         """Make a new chain, and have the home's node keep it before a head is signed."""
         seed, created = self._entropy.take(ENTROPY_SIZE), int(self.clock.now())
-        device, statements = new_chain(self.owner.keys, self.owner.network, seed, created)
+        device, statements = new_chain(self.owner.keys, self.owner.network, self.owner.device, seed, created)
         await self.link.ask_on(session, ChangeChain(device, statements), Done)
 
     async def store_pages(

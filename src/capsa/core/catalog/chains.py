@@ -29,16 +29,19 @@ BRANCHES_MAX: Final = 16
 """Heads beside the newest one that a home remembers of its chain."""
 
 
-def new_chain(keys: OwnerKeys, network: NetworkId, seed: bytes, created: int) -> tuple[NodeId, tuple[bytes, ...]]:
+def new_chain(
+    keys: OwnerKeys, network: NetworkId, home: NodeId, seed: bytes, created: int
+) -> tuple[NodeId, tuple[bytes, ...]]:
     """Return a new device that only heads name, and the statements that make it the owner's.
 
     Its key, from the random `seed`, is needed for these alone: heads are signed by the owner. So nothing keeps it, and
     nobody can run a node with it. It claims to read all formats, since nodes of capsa 0.1.0 wait for each device.
+    It names the computer that writes it, its `home`, and counts as revoked with that computer.
     """
     key = DeviceKey(seed)
     statements = (
         certify(keys.signing, key, network, created=created, name=CHAIN_NAME),
-        say_features(key, network, names=FEATURES, created=created),
+        say_features(key, network, names=FEATURES, created=created, home=home),
     )
     return key.node, tuple(map(encode_signed, statements))
 

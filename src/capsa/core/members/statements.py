@@ -17,7 +17,7 @@ from blake3 import blake3
 from msgspec import Meta
 from msgspec.structs import replace
 
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode, encode, without_added
 from capsa.core.ids import NetworkId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
 from capsa.core.signatures import KIND_FOUNDING, Signed, check, encode_signed, sign
@@ -122,6 +122,8 @@ class Features(msgspec.Struct, frozen=True, array_like=True):
 
     names: Annotated[tuple[Name, ...], Meta(max_length=FEATURES_MAX)]
     created: Seconds
+    home: Annotated[bytes, Meta(max_length=32)] = b""
+    """Of a chain (`capsa.core.catalog.chains`): the computer that writes it. capsa 0.3.0 did not name it."""
 
 
 class Naming(msgspec.Struct, frozen=True, array_like=True):
@@ -259,7 +261,7 @@ def read_statement(signed: Signed) -> Body | None:
     kind = _BODIES.get(signed.kind)
     if kind is None:
         return None
-    body = decode(kind, signed.body, size_max=STATEMENT_SIZE_MAX, grows=kind is Features)
+    body = decode(kind, signed.body, size_max=STATEMENT_SIZE_MAX, grows=kind is Features, grown=kind is Features)
     if isinstance(body, Founding) and body.version != VERSION:
         raise FormatError(f"The network's founding statement has the unknown version {body.version}.", "Update capsa.")
     if isinstance(body, Founding | Grant | Certificate | Renaming):
@@ -373,9 +375,11 @@ def certify(owner: SigningKey, device: SigningKey, network: NetworkId, *, create
     return sign(owner, KIND_CERTIFICATE, network, encode(replace(body, consent=device.sign(message))))
 
 
-def say_features(device: SigningKey, network: NetworkId, *, names: tuple[str, ...], created: int) -> Signed:
-    """Sign a device's statement of the formats that it can read."""
-    return sign(device, KIND_FEATURES, network, encode(Features(tuple(sorted(names)), created)))
+def say_features(
+    device: SigningKey, network: NetworkId, *, names: tuple[str, ...], created: int, home: bytes = b""
+) -> Signed:
+    """Sign a device's statement of the formats that it can read; a chain also names its `home`."""
+    return sign(device, KIND_FEATURES, network, encode(without_added(Features(tuple(sorted(names)), created, home), 1)))
 
 
 def revoke(

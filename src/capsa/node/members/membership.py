@@ -24,6 +24,7 @@ from capsa.core.gossip.sync import Gossip, Learned
 from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.choices import CopyRule
+from capsa.core.members.features import said_features
 from capsa.core.members.roster import InviteConflict, Roster
 from capsa.core.members.statements import NodeRecord
 from capsa.core.messages import Sync
@@ -90,6 +91,8 @@ class Members(Component):
         self.on_change: Callable[[], None] = lambda: None
         """Called then."""
         self._revoked: frozenset[NodeId] | None = None
+        self._homes: dict[NodeId, NodeId] | None = None
+        """By chain, the computer that writes it."""
         self.chain = ChainKeeper(context)
         self.floods = FloodGuard(config.owner, self.name_of)
         self._warned: set[InviteConflict | Chain] = set()
@@ -227,7 +230,14 @@ class Members(Component):
 
     def revoked(self) -> list[NodeId]:
         """Return the devices that signed heads for our owner, and are not theirs any more."""
-        return [head.device for head in self.own_heads() if self.roster.owner_of(head.device) != self._config.owner]
+        return [head.device for head in self.own_heads() if self.is_revoked(head.device)]
+
+    def is_revoked(self, device: NodeId) -> bool:
+        """Whether a device is not our owner's any more, or is a chain of a computer that is not."""
+        if self._homes is None:
+            said = said_features(self.gossip.statements())
+            self._homes = {chain: NodeId(one.home) for chain, one in said.items() if one.home}
+        return self.roster.owner_of(device) != self._config.owner or self._homes.get(device) in self.revoked_devices()
 
     def revoked_devices(self) -> frozenset[NodeId]:
         """Return the computers whose files this one inherits: all that its owner revoked, unless it is one of them."""
@@ -438,7 +448,7 @@ class Members(Component):
             self._listed = self._orders = None
         if learned.statements or learned.gone:
             self.changes += 1
-            self._revoked = None
+            self._revoked = self._homes = None
             self.on_change()
         # Only our own owner signs what its devices have seen: no other member can raise these, or make them many.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
