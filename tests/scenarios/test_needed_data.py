@@ -44,6 +44,7 @@ from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.client.puts.walk import walk
 from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.client.snapshots.lookup import open_snapshot
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
@@ -58,10 +59,11 @@ from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id, format_id
 from capsa.core.schedule import FolderRule
+from capsa.core.snapshots.listing import pages_of
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import COMPLETE, KeepRules
 from capsa.core.snapshots.runs import PINNED
-from capsa.errors import NotFoundError, RefusedError, UnreachableError
+from capsa.errors import IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.node.blocks.pause import Pause
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
@@ -435,6 +437,21 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
         assert _read(net.folder / "back/docs") == net.shown[copied]
 
 
+@pytest.mark.full
+def test_taking_a_file_out_fails_while_a_damaged_snapshot_shows_it(among):
+    @among()
+    async def story(net):
+        net.write(**{f"{number:0100}": 20 for number in range(700)}, secret=3000)
+        await net.back_up()
+        [stored] = await net.at("ann", find_snapshots)
+        leaves, _ = await net.at(
+            "ann", lambda home: open_snapshot(home.link, stored).drive(pages_of(stored.record.listing))
+        )
+        await net.rot(leaves[0].child.page.id)
+        with pytest.raises(IntegrityError, match=f"still in 1 damaged snapshot, up to {stored.id[:8]}"):
+            await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+
+
 def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(among):
     @among()
     async def story(net):
@@ -643,19 +660,23 @@ def test_an_old_disk_image_that_was_used_offline_goes_on_while_a_holder_is_away(
 def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
     @among()
     async def story(net):
+        async def fork(number):
+            await net.switch_off("ann")
+            image = copy_disk(net.world, net.circle.host("ann").disk)
+            await net.switch_on("ann")
+            await net.put("ann", f"later {number}", 3000)
+            await net.switch_off("ann")
+            net.circle.host("ann").disk = image
+            net.world.network.partition(["ann"], ["ben"])
+            net.circle.start("ann")
+            await net.circle.put("ann", {f"alone {number}": b"1"})
+            net.world.network.heal()
+            await asyncio.sleep(120)
+
         await net.put("ann", "first", 3000)
-        await net.switch_off("ann")
-        image = copy_disk(net.world, net.circle.host("ann").disk)
-        await net.switch_on("ann")
-        await net.put("ann", "second", 3000)
-        await net.switch_off("ann")
-        net.circle.host("ann").disk = image
-        net.world.network.partition(["ann"], ["ben"])
-        net.circle.start("ann")
-        await net.circle.put("ann", {"alone": b"1"})
-        net.world.network.heal()
-        await asyncio.sleep(120)
+        await fork(1)
         await net.put("ann", "joined", 3000)
+        await fork(2)
         chain = (await net.at("ann", lambda home: home.link.ask(TellChain(), ChainReply))).device
         assert format_id(chain) != net.node("ann")
         await net.add("laptop", of="ann")
@@ -667,6 +688,7 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
         await net.switch_off("ann")
         await net.at("laptop", revoke, net.node("ann"), now=True)
         assert await net.at("laptop", is_revoked)
+        assert not (await net.at("ben", lambda home: ask_status(home.link))).forks
 
 
 @pytest.mark.parametrize("holder", ["is online", full("returns later")])
@@ -1210,6 +1232,7 @@ def test_waiting_on_an_old_disk_image_asks_for_a_running_node(among):
         await asyncio.sleep(30)
         with pytest.raises(RefusedError, match="only a running node"):
             await net.at("ann", wait_for_copies, (), None)
+        assert not await net.at("ann", wait_for_copies, [("first",)], None)
 
 
 @pytest.mark.full

@@ -21,7 +21,7 @@ _DEPTH_MAX = 256
 _encoder = msgspec.msgpack.Encoder(order="deterministic")
 
 
-def encode(value: msgspec.Struct) -> bytes:
+def encode(value: msgspec.Struct | tuple[object, ...]) -> bytes:
     """Return the one encoding of a value."""
     return _encoder.encode(value)
 

@@ -48,7 +48,7 @@ async def wait_for_copies(
         lacking = [copies for copies in found if copies.under_replicated]
         waiting = [copies.version for copies in lacking]
         work = await ask_unfinished(link)  # first: once no claims are being fetched, the count is complete
-        if work.catching_up and not unless_full and not (await ask_status(link)).serving:
+        if work.catching_up and not (keys or unless_full) and not (await ask_status(link)).serving:
             raise RefusedError(
                 "This computer was restored from a disk image, and only a running node can count the later copies.",
                 "Run 'capsa up', then 'capsa wait'.",

@@ -172,7 +172,8 @@ class SnapshotService:
 
         Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
         Raises `UnreachableError` if a snapshot's other files cannot be claimed again now. Also raises it if a snapshot
-        still shows the keys, because rewriting it would lose its last copy on another computer.
+        still shows the keys, because rewriting it would lose its last copy on another computer. Raises
+        `IntegrityError` if a snapshot still shows the keys because a part of its listing is lost.
         """
         await self._forgetter.check_whole()
         await self._forgetter.tidy()
@@ -183,8 +184,9 @@ class SnapshotService:
         some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
         spared = await self._claim_anew(some, found, keys, showing=showing)
         await self._forgetter.tidy()
-        if unchanged := [one for one in snapshots if one.id in spared]:
-            raise _still_shown(unchanged)
+        left = await read_snapshots(self._recorder.link, await self._recorder.contents())
+        if unchanged := [one for one in left if one.id in showing]:
+            raise _still_shown(unchanged) if spared & showing else _still_shown_by_damaged(unchanged)
 
     async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
         """Write the snapshots that devices made of folders anew, with versions that were `moved` to other packs.
@@ -477,6 +479,14 @@ def _still_shown(snapshots: Sequence[StoredSnapshot]) -> UnreachableError:
         "last copy on another computer.",
         "Run the command again when the holders are online and have a little space. 'capsa forget ID' works now, but "
         "may cost your only backup on other computers.",
+    )
+
+
+def _still_shown_by_damaged(snapshots: Sequence[StoredSnapshot]) -> IntegrityError:
+    newest = max(snapshots, key=lambda one: one.created).id[:ID_SHOWN]
+    return IntegrityError(
+        f"The files are still in {count_of(len(snapshots), 'damaged snapshot')}, up to {newest}.",
+        "A damaged snapshot cannot be changed. Restore what you need of it, then remove it with 'capsa forget ID'.",
     )
 
 

@@ -196,7 +196,7 @@ class CatalogHandlers(Component):
         return h.DeviceReport(
             "" if name == CHAIN_NAME else name,
             own=device in (self._config.node, chain.device, *chain.ended),
-            revoked=self._members.is_revoked(device) and self._members.admitted,
+            revoked=self._members.is_revoked(self._config.owner, device) and self._members.admitted,
             earlier=tuple(head.signed for head in earlier),
             merged=tuple(head.digest for head in earlier if self._members.has_merged(head)),
             given_up=self._members.has_given_up(device),

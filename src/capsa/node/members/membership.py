@@ -230,14 +230,16 @@ class Members(Component):
 
     def revoked(self) -> list[NodeId]:
         """Return the devices that signed heads for our owner, and are not theirs any more."""
-        return [head.device for head in self.own_heads() if self.is_revoked(head.device)]
+        return [head.device for head in self.own_heads() if self.is_revoked(self._config.owner, head.device)]
 
-    def is_revoked(self, device: NodeId) -> bool:
-        """Whether a device is not our owner's any more, or is a chain of a computer that is not."""
+    def is_revoked(self, owner: OwnerId, device: NodeId) -> bool:
+        """Whether a device is not this owner's any more, or is the chain of a computer that the owner revoked."""
         if self._homes is None:
             said = said_features(self.gossip.statements())
             self._homes = {chain: NodeId(one.home) for chain, one in said.items() if one.home}
-        return self.roster.owner_of(device) != self._config.owner or self._homes.get(device) in self.revoked_devices()
+        if self.roster.owner_of(device) != owner:
+            return True
+        return device in self._homes and self._homes[device] in self.roster.revoked_devices(owner)
 
     def revoked_devices(self) -> frozenset[NodeId]:
         """Return the computers whose files this one inherits: all that its owner revoked, unless it is one of them."""
@@ -302,7 +304,7 @@ class Members(Component):
 
     def open_forks(self) -> set[Chain]:
         """Return the forked devices that are not revoked. The owner's remaining computers join the others' branches."""
-        return {(owner, device) for owner, device in self.forked() if self.roster.owner_of(device) == owner}
+        return {(owner, device) for owner, device in self.forked() if not self.is_revoked(owner, device)}
 
     def orders(self) -> Orders:
         """Return the placement over the nodes that were not absent for too long, unless they announced it."""
