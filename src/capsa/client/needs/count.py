@@ -15,6 +15,7 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
 from capsa.client.snapshots.lookup import StoredSnapshot, is_whole_record
+from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
 from capsa.core.control.status import HoldersReply
@@ -35,7 +36,7 @@ class Grading:
         self._short: defaultdict[int, int] = defaultdict(int)
         """By a number of copies on other computers: the snapshots with a claim that has so many, and wants more."""
         self._short_records: defaultdict[int, int] = defaultdict(int)
-        """The same for the claims of the snapshots' records, which `_short` leaves out."""
+        """The same for the records that replaced earlier ones, which `_short` leaves out."""
         self.is_exact = True
         """Whether no member that could not be asked may have copies that seem to be missing."""
 
@@ -70,7 +71,8 @@ class Grading:
             self._damaged |= need.snapshots
         for need, replication in await self._with_earlier_records(short):
             if not replication.is_complete and (need.claim not in certain or need.claim == UNCLAIMED):
-                (self._short_records if need.record else self._short)[replication.remote] |= need.snapshots
+                is_rewritten_record = need.record is not None and is_page_claim(need.claim)
+                (self._short_records if is_rewritten_record else self._short)[replication.remote] |= need.snapshots
                 self.is_exact &= replication.exact
 
     async def _with_earlier_records(self, short: Sequence[tuple[Need, Replication]]) -> list[tuple[Need, Replication]]:
@@ -101,7 +103,7 @@ class Grading:
         """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`.
 
         `despite_damage`, a snapshot with lost files is judged by its other files. Unless `with_records`, it is judged
-        as it will be once its record is copied, which even a full holder accepts in place of an earlier one.
+        as if a record that replaced an earlier one had its copies: even a full holder accepts such a record.
         """
         found = dict.fromkeys((one.id for one in self._needed.snapshots), COMPLETE)
         short = [*self._short.items(), *(self._short_records.items() if with_records else ())]
