@@ -203,10 +203,12 @@ class Ending:
         gone = {one.claim for one in promises} - {one.claim for one in promises if any(one.part in r for r in records)}
         versions = [one for view in look.views.values() for one in (*view.readable, *view.snapshots)]
         versions += [one for record in look.snapshots() for one in look.shown_by(record) or ()]
-        if not (keys := [one.key for one in versions if one.claim in gone and look.has(one)]):
+        if not (unclaimed := [one for one in versions if one.claim in gone and look.has(one)]):
             return ""
-        outcome = await cast.command(Command(cast.living[-1]), repair_copies)
-        return f"nothing claims {keys[0]}: {outcome!r}"
+        makers = [home for home in cast.living[:-1] if cast.node(home) == unclaimed[0].dot.device]
+        for home in (*makers, cast.living[-1]):  # a computer that is not lost renews its claims itself
+            outcome = await cast.command(Command(home), repair_copies)
+        return f"nothing claims {unclaimed[0].key}: {outcome!r}"
 
     async def _miscounted(self) -> str:
         """Describe a verdict that does not count the files that are on no computer, if there is one."""
