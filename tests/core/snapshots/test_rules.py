@@ -102,9 +102,19 @@ def test_a_pause_or_a_clock_that_jumps_ahead_does_not_end_all_that_was_before() 
     later = [Snapshot(NOW + day * DAY, number=day - 460) for day in (500, 501)]
     left = kept(KeepRules(within=10 * DAY), [*month, *later], later[-1].created)
     assert left == [*month[-9:], *later]
-    after_killed_runs = [replace(one, number=one.number + 3) for one in later]
+    after_killed_runs = [replace(one, number=one.number + 300) for one in later]
     assert kept(KeepRules(within=10 * DAY), [*month, *after_killed_runs], later[-1].created)[:-2] == month[-9:]
-    assert kept(KeepRules(within=10 * DAY), [month[0], *month[-9:]]) == month[-9:]  # what lay between was forgotten
+
+
+def test_what_lies_before_a_pause_is_forgotten_once_the_time_has_passed_without_it() -> None:
+    month = nights(40)
+    assert kept(KeepRules(within=10 * DAY), [month[0], *month[-10:]]) == [month[0], *month[-10:]]
+    assert kept(KeepRules(within=10 * DAY), [month[0], *month[-11:]]) == month[-10:]
+
+
+def test_backups_that_are_rarer_than_the_time_to_keep_do_not_all_stay() -> None:
+    month = nights(40)
+    assert kept(KeepRules(within=DAY // 2), month) == month[-4:]
 
 
 SNAPSHOTS = st.lists(

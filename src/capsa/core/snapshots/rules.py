@@ -11,8 +11,8 @@ Unlike restic:
   their place. The last complete backup is kept, and the last that has a clean version of a file that keeps changing.
 - The last runs are kept whatever their dates are, and so is the newest of the snapshots with the most copies: a backup
   that a full holder refused does not take the place of one that it has.
-- A pause that is longer than the time of `keep-within` does not count for it: maybe the clock jumped ahead, and restic
-  would forget all that was before.
+- The last few pauses that are longer than the time of `keep-within` do not count for it: maybe the clock jumped ahead,
+  and restic would forget all that was before.
 - Days are those of the computer that applies the rule. restic takes those of the one that made a snapshot.
 - A year is 365 days for `keep-within`, and a month 31, rather than those of the calendar.
 """
@@ -40,6 +40,8 @@ KEEP_ALL: Final = 1_000_000
 COMPLETE: Final = 256
 DAMAGED: Final = -1
 """In place of a snapshot's number of copies: it has all that are wanted; it cannot be restored whole."""
+_PAUSES_IGNORED: Final = 3
+"""Further long pauses count, or backups that are rarer than the time of `keep-within` would all stay for ever."""
 
 S = TypeVar("S", bound=Dated)
 
@@ -205,14 +207,15 @@ def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo
 
 
 def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[int, str]]:
-    passed = 0.0
+    """Yield the places of the snapshots of the last `seconds`, not counting long pauses.
+
+    A jump of the clock cannot be told from a pause in which snapshots were forgotten, or none was made.
+    """
+    passed, ignored = 0.0, 0
     for place, one in enumerate(newest_first if seconds else ()):
-        if place:
-            next_one = newest_first[place - 1]
-            pause = next_one.created - one.created
-            # Snapshots between these two may be gone. Their number tells whether there must have been a long pause.
-            steps = max(1, next_one.number - one.number) if next_one.device == one.device else 1
-            passed += 0 if pause > steps * seconds else pause
-        if passed >= seconds:
+        pause = newest_first[place - 1].created - one.created if place else 0.0
+        if pause > seconds and ignored < _PAUSES_IGNORED:
+            ignored += 1
+        elif (passed := passed + pause) >= seconds:
             break
         yield place, f"within {show_seconds(seconds)}"
