@@ -299,12 +299,16 @@ class Restoration(Struct, frozen=True):
 
 
 class Resumption(Struct, frozen=True):
-    """A backup that this computer has taken over; `notes` say what became of the files of an interrupted run."""
+    """A backup that this computer has taken over; `notes` say what became of the files of an interrupted run.
+
+    If it is `locked`, the node cannot follow the schedule until it has a way to open the keys.
+    """
 
     key: str
     folder: str
     schedule: str
     notes: tuple[str, ...]
+    locked: bool = False
 
 
 class WatchedFolder(Struct, frozen=True):

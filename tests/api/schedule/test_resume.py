@@ -355,6 +355,18 @@ async def test_a_restore_that_passes_over_a_finished_run_of_a_watched_folder_is_
     assert "cannot all be read" in outcome.stderr and read_settings(new.root).keep
 
 
+async def test_a_schedule_that_would_find_the_keys_locked_is_taken_over_but_is_no_success(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    new = await house.next("new", "laptop", passphrase="correct horse battery")
+    environment = {"HOME": str(new.user), "CAPSA_PASSPHRASE": "correct horse battery"}
+    words = ("resume", "documents", "--restore")
+    outcome = await asyncio.to_thread(processes.run, new.root, *words, environment=environment)
+    assert (outcome.code, outcome.documents[1]["locked"], tree(new.documents)) == (9, True, tree(laptop.documents))
+    assert "capsa unlock --unattended" in str(outcome.documents[-1]) and read_settings(new.root).keep
+
+
 async def test_a_restore_that_passes_over_a_snapshot_without_a_record_is_no_success(house, monkeypatch):
     laptop = await house.first(OFTEN)
     for day in (b"Monday", b"Tuesday"):

@@ -18,7 +18,7 @@ from capsa.api.health.notifications import notifier_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
 from capsa.api.home.settings import read_settings
-from capsa.api.keystore.unattended import NoWayError, check_unattended
+from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.publications.folders import list_published
 from capsa.api.results import moment_if
 from capsa.api.schedule.backups import list_backups
@@ -72,11 +72,7 @@ class LocalBackups(Struct, frozen=True):
 
 async def list_local_backups(connection: HomeConnection) -> LocalBackups:
     """Return this computer's backups; the keys may be locked."""
-    try:
-        await check_unattended(connection)
-        unattended = True
-    except NoWayError:
-        unattended = False
+    unattended = await can_open_unattended(connection)
     return await asyncio.to_thread(_read_backups, connection.home.root, connection.clock.now(), unattended=unattended)
 
 

@@ -104,11 +104,16 @@ def has_own_way(home: Home) -> bool:
     return any(path and os.path.exists(path) for path in (home.root / _GIVEN_FILE, passphrase_file(home)))  # noqa: PTH110
 
 
-async def check_unattended(connection: HomeConnection) -> None:
-    """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
+async def can_open_unattended(connection: HomeConnection) -> bool:
+    """Whether scheduled backups will find the keys open, or have a way to open them."""
     keys, home = await look_at_keys(connection), connection.home
     is_open = keys.until is not None and keys.until.timestamp() > connection.clock.now() + _LONG_ENOUGH_S
-    if keys.passphrase and not is_open and not has_own_way(home) and not await asyncio.to_thread(recall_keys, home):
+    return not keys.passphrase or is_open or has_own_way(home) or bool(await asyncio.to_thread(recall_keys, home))
+
+
+async def check_unattended(connection: HomeConnection) -> None:
+    """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
+    if not await can_open_unattended(connection):
         raise NoWayError("The node would find the keys locked, so nothing is scheduled.", WAYS)
 
 

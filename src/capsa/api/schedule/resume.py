@@ -38,6 +38,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import doubt_about, local, without_links
 from capsa.api.home.schedule_settings import forget_table
 from capsa.api.home.settings import add_folder
+from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
 from capsa.api.schedule.backups import (
     RESUME_LOCK,
@@ -257,7 +258,8 @@ async def resume_backup(
         notes.append(
             f"{backup.shown.computer} ran commands around it: give --before and --after to 'capsa backup' again."
         )
-    return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes))
+    is_locked = not await can_open_unattended(connection)
+    return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes), locked=is_locked)
 
 
 async def dismiss_backup(connection: HomeConnection, key: str) -> None:

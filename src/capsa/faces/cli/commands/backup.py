@@ -15,7 +15,7 @@ from msgspec.structs import asdict
 from capsa.api.backup.run import BackupSummary
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.home.connection import HomeConnection
-from capsa.api.keystore.unattended import MEANING, NoWayError, check_unattended, choose_passphrase_file
+from capsa.api.keystore.unattended import check_unattended
 from capsa.api.results import FailedFile, StoredFile
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
@@ -34,9 +34,8 @@ from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import whole_number
-from capsa.faces.cli.keys.prompts import ask_shown, somebody_is_there
-from capsa.faces.cli.losses import paragraphs
-from capsa.faces.cli.options import TakesCommand, add_keys, expanded
+from capsa.faces.cli.keys.unattended import offer_passphrase_file
+from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
 from capsa.faces.cli.reports import PutReport
@@ -133,7 +132,8 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if not (folders := folders or [(rule.folder, rule.key) for rule in rules if not rule.stopped]):
             raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
         if (options.daily or options.every or options.watch) and not options.dry_run:
-            await _provide_keys(connection, screen)
+            await offer_passphrase_file(connection, screen)
+            await check_unattended(connection)
         codes = []
         for path, key in folders:
             try:
@@ -177,19 +177,6 @@ def _command_of(words: list[str]) -> str:
             raise UsageError(f"{word} would be passed to the command of --stdin-from.", hint)
     is_pipeline = words[:-1] in (["sh", "-c"], ["bash", "-c"]) and "|" in words[-1].replace("||", "")
     return words[-1] if len(words) == 1 or is_pipeline else shlex.join(words)  # that shell would hide a failure
-
-
-async def _provide_keys(connection: HomeConnection, screen: Screen) -> None:
-    """Ask a person at the terminal for a passphrase file, if the node has no way to open the keys."""
-    try:
-        await check_unattended(connection)
-    except NoWayError as error:
-        why = "The keys have a passphrase, which the node needs at night. It can read it from a file."
-        question = f"{paragraphs([why, MEANING])}\nPath of that file (Enter shows other ways): "
-        if not somebody_is_there() or not (path := await ask_shown(question, connection.workers, instead=error.hint)):
-            raise
-        await choose_passphrase_file(connection.home, expanded(path))
-        screen.note("The node reads the passphrase there, until 'capsa lock --unattended'.")
 
 
 async def _back_up(
@@ -320,5 +307,6 @@ async def _switch(connection: HomeConnection, options: Namespace, screen: Screen
             screen.document({"key": (key := await stop_backup(connection, path)), "stopped": True})
             screen.say(safe_line(f"{key} is no longer backed up by the node. Its snapshots stay."))
         else:
-            await _provide_keys(connection, screen)
+            await offer_passphrase_file(connection, screen)
+            await check_unattended(connection)
             show_resumption(connection, await continue_backup(connection, path), screen)

@@ -9,6 +9,7 @@ from typing import Final
 
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unattended import WAYS, NoWayError
 from capsa.api.results import Backups, Restoration, Resumption
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
@@ -18,6 +19,7 @@ from capsa.errors import UsageError
 from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys.unattended import offer_passphrase_file
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
@@ -63,6 +65,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             screen.document({"key": options.key, "dismissed": True})
             screen.say(safe_line(f"{options.key} is not backed up here. Its files and snapshots stay."))
         else:
+            await offer_passphrase_file(connection, screen)  # now, since a restore may take all night
             restored = await _restore(connection, options, screen) if options.restore else None
             done = await resume_backup(connection, options.key, options.folder, anyway=options.anyway)
             show_resumption(connection, done, screen)
@@ -107,11 +110,14 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
 
 
 def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
-    """Say that a folder is backed up again."""
+    """Say that a folder is backed up again; raise `NoWayError` if the node would find the keys locked."""
     screen.document(done)
-    screen.say(safe_line(f"{done.key} is backed up {done.schedule} from {done.folder}."))
+    if not done.locked:
+        screen.say(safe_line(f"{done.key} is backed up {done.schedule} from {done.folder}."))
     for note in (*done.notes, *node_notes(connection)):
         screen.warn(note)
+    if done.locked:
+        raise NoWayError(f"{done.key} has its schedule again, but is not backed up while the keys are locked.", WAYS)
 
 
 def node_notes(connection: HomeConnection) -> list[str]:
