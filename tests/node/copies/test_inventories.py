@@ -102,6 +102,22 @@ async def test_a_difference_is_checked_until_nothing_is_left_to_do() -> None:
         assert await pair.compare() == []
 
 
+async def test_a_comparison_during_which_the_holder_returns_is_made_again(monkeypatch) -> None:
+    store = await filled()
+    async with running(store):
+        pair = Pair(store)
+
+        async def return_meanwhile(digest: bytes) -> list[ClaimId]:
+            pair._comparing.forget(HOLDER, PARTS[0].owner)
+            return []
+
+        with monkeypatch.context() as patch:
+            patch.setattr(pair, "released_in", return_meanwhile)
+            await pair.compare()
+        await pair.compare()
+        assert len(pair.asked) > 1
+
+
 async def test_only_so_many_sums_are_remembered() -> None:
     store = await filled()
     async with running(store):

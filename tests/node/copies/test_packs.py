@@ -239,7 +239,8 @@ async def test_an_heir_needs_room_for_a_pack_once(tmp_path):
     )
     config = SimpleNamespace(timing=None, page_size=1000)
     context = stub_context(config, workers=InlineWorkers(), store=store, segments=segments, state=state)
-    heir = Inheritance(context, SimpleNamespace(liveness=None, links=None, members=None), None, fetcher, None, None)
+    peers = SimpleNamespace(liveness=None, links=None, members=None)
+    heir = Inheritance(context, peers, survey=None, fetcher=fetcher, sender=None, releases=None)
     heir.count_here, segments.parts_sharing.return_value = AsyncMock(), []
     assert await heir.bring_home(part, claims) == len(PACK)
     assert {claim for _, claim in fetcher.fetch_into.call_args.args[1]} == claims

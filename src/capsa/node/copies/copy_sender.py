@@ -125,7 +125,7 @@ class CopySender(Component):
             await session.call(GetPart(part.digest), timeout=self._timing.ask)
             return
         if lacking:
-            raise NotFoundError("A node no longer has blocks that it has just proven.")
+            raise NotFoundError("A holder lacks blocks that it was expected to have.")
 
     # --- as the home
 

@@ -233,7 +233,11 @@ class Members(Component):
         return [head.device for head in self.own_heads() if self.is_revoked(self._config.owner, head.device)]
 
     def is_revoked(self, owner: OwnerId, device: NodeId) -> bool:
-        """Whether a device is not this owner's any more, or is the chain of a computer that the owner revoked."""
+        """Whether a device no longer belongs to this owner.
+
+        A computer that was restored from a disk image writes its catalog under a second device id. That id is revoked
+        together with the computer.
+        """
         if self._homes is None:
             said = said_features(self.gossip.statements())
             self._homes = {chain: NodeId(one.home) for chain, one in said.items() if one.home}
