@@ -364,7 +364,9 @@ async def test_a_schedule_that_would_find_the_keys_locked_is_taken_over_but_is_n
     words = ("resume", "documents", "--restore")
     outcome = await asyncio.to_thread(processes.run, new.root, *words, environment=environment)
     assert (outcome.code, outcome.documents[1]["locked"], tree(new.documents)) == (9, True, tree(laptop.documents))
-    assert "capsa unlock --unattended" in str(outcome.documents[-1]) and read_settings(new.root).keep
+    assert "capsa unlock --unattended" in outcome.stderr and read_settings(new.root).keep
+    listed = await asyncio.to_thread(processes.run, new.root, "resume", environment=environment)
+    assert (listed.code, "will not run" in listed.stderr) == (0, True)
 
 
 async def test_a_restore_that_passes_over_a_snapshot_without_a_record_is_no_success(house, monkeypatch):

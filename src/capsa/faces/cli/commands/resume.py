@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection
-from capsa.api.keystore.unattended import WAYS, NoWayError
+from capsa.api.keystore.unattended import WAYS, can_open_unattended
 from capsa.api.results import Backups, Restoration, Resumption
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
@@ -35,6 +35,7 @@ EXAMPLES: Final = (
     ("capsa resume documents --restore --folder ~/Papers", "the same in another place"),
     ("capsa resume music --dismiss", "do not back it up here; its files stay stored"),
 )
+_LOCKED: Final = f"Scheduled backups will not run, since the node would find the keys locked. {WAYS}"
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -60,6 +61,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         if options.key is None:
             screen.document(backups := await list_backups(connection))
             screen.result("\n".join(backup_lines(backups)) or "None of your computers has scheduled backups.")
+            if any(one.state == "here" for one in backups.folders) and not await can_open_unattended(connection):
+                screen.warn(_LOCKED)
         elif options.dismiss:
             await dismiss_backup(connection, options.key)
             screen.document({"key": options.key, "dismissed": True})
@@ -71,6 +74,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             show_resumption(connection, done, screen)
             if restored and not restored.complete:
                 return Exit.FAILED
+            if done.locked:
+                return Exit.LOCKED
     return Exit.DONE
 
 
@@ -110,14 +115,14 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
 
 
 def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
-    """Say that a folder is backed up again; raise `NoWayError` if the node would find the keys locked."""
+    """Say that a folder is backed up again, and what keeps the node from doing so."""
     screen.document(done)
-    if not done.locked:
-        screen.say(safe_line(f"{done.key} is backed up {done.schedule} from {done.folder}."))
+    state = "is scheduled to be backed up" if done.locked else "is backed up"
+    screen.say(safe_line(f"{done.key} {state} {done.schedule} from {done.folder}."))
     for note in (*done.notes, *node_notes(connection)):
         screen.warn(note)
     if done.locked:
-        raise NoWayError(f"{done.key} has its schedule again, but is not backed up while the keys are locked.", WAYS)
+        screen.warn(_LOCKED)
 
 
 def node_notes(connection: HomeConnection) -> list[str]:
