@@ -21,6 +21,7 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.copies.what_if import predict
 from capsa.api.files.put import NewFile, put_folder, write_several
+from capsa.api.files.remove import Removal
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
@@ -422,7 +423,7 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
             await net.switch_off("ben")
         net.write(film=8_000_000)
         await net.back_up(forget=LAST)
-        with pytest.raises(UnreachableError, match=f"still in 1 snapshot, up to {copied[:8]}"):
+        with pytest.raises(UnreachableError, match=rf"still in 1 snapshot \({copied[:8]}\)"):
             await net.at("ann", take_out, [KeyRange.only("docs/secret")])
         await net.at("ann", take_out, [KeyRange.only("docs/film")])  # only a snapshot without copies shows it
         first, second = (await net.snapshots()).values()
@@ -448,8 +449,31 @@ def test_taking_a_file_out_fails_while_a_damaged_snapshot_shows_it(among):
             "ann", lambda home: open_snapshot(home.link, stored).drive(pages_of(stored.record.listing))
         )
         await net.rot(leaves[0].child.page.id)
-        with pytest.raises(IntegrityError, match=f"still in 1 damaged snapshot, up to {stored.id[:8]}"):
-            await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+        secret, on_the_lost_page = KeyRange.only("docs/secret"), KeyRange.only(f"docs/{0:0100}")
+        for ranges in ([secret], [on_the_lost_page, secret], [KeyRange.under("docs/")]):
+            with pytest.raises(IntegrityError, match=rf"still in 1 damaged snapshot \({stored.id[:8]}\)"):
+                await net.at("ann", take_out, ranges)
+        assert not (await net.at("ann", take_out, [on_the_lost_page])).own
+
+
+@pytest.mark.full
+def test_taking_a_file_out_fails_while_the_record_of_a_snapshot_is_out_of_reach(among):
+    @among()
+    async def story(net):
+        async def remove_secret(home):
+            removal = Removal(["docs/secret"], version=None, recursive=False, from_snapshots=True)
+            return [one async for one in removal.run(home)]
+
+        net.write(letter=3000, secret=3000)
+        await net.back_up()
+        [stored] = await net.at("ann", find_snapshots)
+        await net.switch_off("ben")
+        await net.rot(stored.entry.root, "ann")
+        with pytest.raises(UnreachableError, match=f"may still be in the snapshot {stored.id[:8]}"):
+            await net.at("ann", remove_secret)
+        await net.switch_on("ben")
+        await net.at("ann", remove_secret)
+        assert not (await net.at("ann", take_out, [KeyRange.only("docs/secret")])).own
 
 
 def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(among):

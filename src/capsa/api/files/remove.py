@@ -8,7 +8,7 @@ from capsa.api.catalog.lookup import find_keys, refuse_caps
 from capsa.api.files.small_changes import remove_plainly
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
-from capsa.api.snapshots.forget import ShownKeys, find_showing, take_out
+from capsa.api.snapshots.forget import ShownKeys, check_all_searched, find_showing, take_out
 from capsa.client.catalog.removal import Removed, Remover
 from capsa.client.catalog.writer import Expected
 from capsa.core.catalog.scan import KeyRange
@@ -80,6 +80,8 @@ class Removal:
                 yield removal_result(removed)
         if purges and not self._dry_run and not failed:
             await take_out(connection, ranges)
+        if self._from_snapshots:
+            await check_all_searched(connection)
 
     async def _remove(
         self, remover: Remover, keys: Sequence[str], prefixes: Sequence[str], expected: Expected | None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence, Set
-from contextlib import suppress
+from contextlib import aclosing
 from functools import partial
 
 from msgspec import Struct
@@ -21,14 +21,15 @@ from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by, superseded
 from capsa.client.snapshots.forget import NOT_FORGOTTEN
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.pages import ListingPages
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
 from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules
-from capsa.core.snapshots.selector import find_exactly
-from capsa.errors import NotFoundError, UsageError
+from capsa.core.snapshots.selector import ID_SHOWN, find_exactly
+from capsa.errors import NotFoundError, UnreachableError, UsageError
 
 
 class SnapshotChoice(Struct, frozen=True):
@@ -187,10 +188,30 @@ async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -
     revoked = (await connection.roster()).revoked_devices(connection.home.owner) if snapshots else ()
     for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
-        with suppress(NotFoundError):  # what a lost page showed can no longer be read through it
-            if any([await contents.kept(keys, 1) for keys in ranges]):
-                (found.own if snapshot.device in (connection.home.node, *revoked) else found.others).append(snapshot)
+        try:
+            is_showing = any([await contents.kept(keys, 1) for keys in ranges])
+        except NotFoundError:
+            is_showing = await _remains_may_show(connection, snapshot, ranges)
+        if is_showing:
+            (found.own if snapshot.device in (connection.home.node, *revoked) else found.others).append(snapshot)
     return found
+
+
+async def _remains_may_show(connection: HomeConnection, snapshot: StoredSnapshot, ranges: Sequence[KeyRange]) -> bool:
+    """Whether the pages that are left of a damaged snapshot may show a file in these ranges."""
+    pages = await ListingPages.read(connection.link, [snapshot.record.listing])
+    async with aclosing(pages.versions(ranges)) as versions:
+        return await anext(versions, None) is not None or pages.is_awaited
+
+
+async def check_all_searched(connection: HomeConnection) -> None:
+    """Raise `UnreachableError` if `find_showing` passes over a snapshot of this computer that is only out of reach."""
+    for one in await find_unreadable(connection):
+        if isinstance(one, UnreadableSnapshot) and not one.lost:
+            raise UnreachableError(
+                f"The files may still be in the snapshot {one.id[:ID_SHOWN]}, which cannot be read now.",
+                "Run the command again when more nodes answer.",
+            )
 
 
 async def take_out(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:

@@ -61,6 +61,7 @@ from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, Unr
 
 _CLAIMED_TOGETHER: Final = 1024
 _WAITING_MAX: Final = 8192
+_NAMED_MAX: Final = 10
 _NONE_MOVED: Final[Mapping[Identity, VersionEntry]] = MappingProxyType({})
 
 
@@ -473,21 +474,25 @@ def _kept_as_it_is() -> UnreachableError:
 
 
 def _still_shown(snapshots: Sequence[StoredSnapshot]) -> UnreachableError:
-    newest = max(snapshots, key=lambda one: one.created).id[:ID_SHOWN]
     return UnreachableError(
-        f"The files are still in {count_of(len(snapshots), 'snapshot')}, up to {newest}: a change now would lose the "
-        "last copy on another computer.",
+        f"The files are still in {_named(snapshots, 'snapshot')}: a change now would lose the last copy on another "
+        "computer.",
         "Run the command again when the holders are online and have a little space. 'capsa forget ID' works now, but "
         "may cost your only backup on other computers.",
     )
 
 
 def _still_shown_by_damaged(snapshots: Sequence[StoredSnapshot]) -> IntegrityError:
-    newest = max(snapshots, key=lambda one: one.created).id[:ID_SHOWN]
     return IntegrityError(
-        f"The files are still in {count_of(len(snapshots), 'damaged snapshot')}, up to {newest}.",
+        f"The files are still in {_named(snapshots, 'damaged snapshot')}.",
         "A damaged snapshot cannot be changed. Restore what you need of it, then remove it with 'capsa forget ID'.",
     )
+
+
+def _named(snapshots: Sequence[StoredSnapshot], noun: str) -> str:
+    """Count snapshots, and give the ids of the first few: `2 snapshots (1a2b3c4d, 5e6f7a8b)`."""
+    ids = [one.id[:ID_SHOWN] for one in snapshots[:_NAMED_MAX]] + ["…"] * (len(snapshots) > _NAMED_MAX)
+    return f"{count_of(len(snapshots), noun)} ({', '.join(ids)})"
 
 
 def _last_of(found: Sequence[StoredSnapshot], prefix: str) -> StoredSnapshot | None:

@@ -7,7 +7,7 @@ only what is below it, and marks the listings that use it.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, Self, TypeVar
 
@@ -45,6 +45,8 @@ class ListingPages:
         """The listings with a page that no node has, as far as they were read."""
         self.unreadable = 0
         """The same, and those with a page that is out of reach."""
+        self.is_awaited = False
+        """Whether any page is out of reach, also of a listing that has lost another."""
 
     @property
     def out_of_reach(self) -> int:
@@ -71,7 +73,7 @@ class ListingPages:
 
     async def versions(
         self, within: Iterable[KeyRange] | None = None, *, skipping: Container[PageRef] = ()
-    ) -> AsyncIterator[tuple[VersionEntry, int]]:
+    ) -> AsyncGenerator[tuple[VersionEntry, int]]:
         """Yield the versions `within` some ranges, by default all, each with the listings that use its leaf.
 
         A version comes once for each distinct leaf that has it, but for the leaves that the caller is `skipping`.
@@ -112,6 +114,7 @@ class ListingPages:
     def _mark(self, page: PageRef, *, lost: bool) -> None:
         self.unreadable |= self.users[page]
         self.lost |= self.users[page] if lost else 0
+        self.is_awaited |= not lost
 
 
 def _span_of(leaf: Place) -> KeyRange:
