@@ -115,6 +115,8 @@ def test_what_lies_before_a_pause_is_forgotten_once_the_time_has_passed_without_
 def test_backups_that_are_rarer_than_the_time_to_keep_do_not_all_stay() -> None:
     month = nights(40)
     assert kept(KeepRules(within=DAY // 2), month) == month[-4:]
+    *_, earlier, newest = apply_rules(KeepRules(within=DAY // 2), month, NOW, BERLIN)
+    assert earlier.reasons == (f"{newest.reasons[0]} but for long pauses",)
 
 
 SNAPSHOTS = st.lists(

@@ -128,8 +128,10 @@ async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None
     """
     if file is not None:
         path = absolute(file)
-        if not isinstance(home.keystore(), SealedKeystore) or not path.is_file():
-            raise UsageError("This needs keys with a passphrase, and a regular file that holds it.")
+        if not isinstance(home.keystore(), SealedKeystore):
+            raise UsageError("The keys have no passphrase, so the node needs no file to open them.")
+        if not path.is_file():
+            raise UsageError(f"{path} is missing, or is not a regular file.", "Write the passphrase into a file first.")
         if path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
             raise RefusedError(f"Other users can read {path}.", "Run chmod 600 on it.")
         await _FileUnlocker(path).reveal(home)

@@ -218,4 +218,4 @@ def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[
             ignored += 1
         elif (passed := passed + pause) >= seconds:
             break
-        yield place, f"within {show_seconds(seconds)}"
+        yield place, f"within {show_seconds(seconds)}{' but for long pauses' if ignored else ''}"

@@ -47,7 +47,11 @@ def add_rules(parser: ArgumentParser) -> None:
     parser.add_argument("--keep-last", metavar="N", help="keep the last N snapshots")
     for name, periods in _PERIODS.items():
         parser.add_argument(f"--keep-{name}", metavar="N", help=f"keep the last one of each of N {periods}")
-    parser.add_argument("--keep-within", metavar="TIME", help="keep all within this time before the newest: 30d, 1y")
+    parser.add_argument(
+        "--keep-within",
+        metavar="TIME",
+        help="keep all within this time before the newest, but for long pauses: 30d, 1y",
+    )
 
 
 async def main(options: Namespace, screen: Screen) -> None:
