@@ -119,6 +119,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         274367,
         275075,
         276249,
+        282390,
     ],
     ids=[
         "a superseded schedule is lost",
@@ -140,6 +141,7 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
         "the first scheduled backup is killed before it stores the schedule",
         "one part of an inherited claim has a local copy, and another has none",
         "a lost computer had forked, and its last catalog reached no holder",
+        "a node gives a receipt for a cached block just before its rot is found",
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):

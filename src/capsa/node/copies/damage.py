@@ -40,8 +40,10 @@ class KnownDamage(Component):
         claims = await self._claims_on(sorted(set[BlockId]().union(*lacking.values())))
         await self._census.strike(claims, lacking)
         async for part in self._parts_of(claims):
+            missing = {node: _bits_in(part, blocks) for node, blocks in lacking.items()}
+            self._replicator.strike(part.digest, missing)
             held = await self._on_disk(self._copies.held, part.digest)
-            lost = {node: held.get(node, 0) & _bits_in(part, blocks) for node, blocks in lacking.items()}
+            lost = {node: held.get(node, 0) & bits for node, bits in missing.items()}
             if answers := {node: HeldBlocks(bits, 0, asking) for node, bits in lost.items() if bits}:
                 await self._on_disk(self._copies.note, part.digest, answers, self._liveness.holders(), 0.0)
                 self._replicator.check([part.digest])

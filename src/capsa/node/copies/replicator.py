@@ -92,6 +92,14 @@ class Replicator(Component):
         """Look at once whether missing copies can be made."""
         self._worker.wake()
 
+    def strike(self, digest: bytes, lacking: Mapping[NodeId, int]) -> None:
+        """Remove blocks, as bits by node, from the receipts of a part that are being collected and not yet recorded."""
+        if (delivery := self._deliveries.get(digest)) is not None:
+            for node, bits in lacking.items():
+                delivery.lost[node] |= bits
+            if any(delivery.held.get(node, 0) & bits for node, bits in lacking.items()):
+                self.check([digest])
+
     def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
         """Try these parts again if they are under-replicated, now or with the next ones: copies were lost, or count
         again."""
