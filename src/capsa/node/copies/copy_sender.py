@@ -59,8 +59,6 @@ class Delivery:
         self.asked: defaultdict[NodeId, int] = defaultdict(int)
         self.held: defaultdict[NodeId, int] = defaultdict(int)
         """The blocks that each node gave a receipt for, of those that it was `asked` for, as bits by index."""
-        self.lost: defaultdict[NodeId, int] = defaultdict(int)
-        """The blocks that each node was found to lack since it was last asked: its receipt for them is outdated."""
 
     @property
     def holders(self) -> set[NodeId]:
@@ -69,7 +67,7 @@ class Delivery:
 
     def answers(self) -> dict[NodeId, HeldBlocks]:
         """Return what the nodes confirmed, for `Survey.record`."""
-        return {node: HeldBlocks(asked, self.held[node] & ~self.lost[node]) for node, asked in self.asked.items()}
+        return {node: HeldBlocks(asked, self.held[node]) for node, asked in self.asked.items()}
 
 
 class CopySender(Component):
@@ -159,7 +157,6 @@ class CopySender(Component):
         part, unread = delivery.part, dict[BlockId, CapsaError]()
 
         async def ask(session: Session, some: Sequence[int]) -> list[int]:
-            delivery.lost[node] &= ~bits_of(some)
             held, lacking = await self._get_receipt(session, part, some)
             delivery.asked[node] |= bits_of(indexes)
             delivery.held[node] |= bits_of(held)

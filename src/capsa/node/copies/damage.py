@@ -41,7 +41,8 @@ class KnownDamage(Component):
         await self._census.strike(claims, lacking)
         async for part in self._parts_of(claims):
             missing = {node: _bits_in(part, blocks) for node, blocks in lacking.items()}
-            self._replicator.strike(part.digest, missing)
+            for node, bits in missing.items():
+                self._replicator.discount(node, part.digest, indexes_of(bits))
             held = await self._on_disk(self._copies.held, part.digest)
             lost = {node: held.get(node, 0) & bits for node, bits in missing.items()}
             if answers := {node: HeldBlocks(bits, 0, asking) for node, bits in lost.items() if bits}:

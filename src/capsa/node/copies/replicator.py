@@ -92,14 +92,6 @@ class Replicator(Component):
         """Look at once whether missing copies can be made."""
         self._worker.wake()
 
-    def strike(self, digest: bytes, lacking: Mapping[NodeId, int]) -> None:
-        """Remove blocks, as bits by node, from the receipts of a part that are being collected and not yet recorded."""
-        if (delivery := self._deliveries.get(digest)) is not None:
-            for node, bits in lacking.items():
-                delivery.lost[node] |= bits
-            if any(delivery.held.get(node, 0) & bits for node, bits in lacking.items()):
-                self.check([digest])
-
     def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
         """Try these parts again if they are under-replicated, now or with the next ones: copies were lost, or count
         again."""
@@ -122,9 +114,12 @@ class Replicator(Component):
 
     def discount(self, node: NodeId, digest: bytes, indexes: Iterable[int]) -> bool:
         """Take back a node's receipts for these blocks of a part; return whether any are being collected."""
-        if (delivery := self._deliveries.get(digest)) is not None:
-            delivery.held[node] &= ~bits_of(indexes)
-        return delivery is not None
+        if (delivery := self._deliveries.get(digest)) is None:
+            return False
+        if taken_back := delivery.held[node] & bits_of(indexes):
+            delivery.held[node] &= ~taken_back
+            self._asked.pop(digest, None)
+        return True
 
     def hurry(self, parts: Iterable[bytes]) -> None:
         """Make the missing copies of these parts before all others, and as fast as the line allows."""

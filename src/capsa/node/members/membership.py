@@ -233,7 +233,7 @@ class Members(Component):
         return [head.device for head in self.own_heads() if self.is_revoked(self._config.owner, head.device)]
 
     def is_revoked(self, owner: OwnerId, device: NodeId) -> bool:
-        """Whether a device no longer belongs to this owner.
+        """Whether the owner has revoked a device, or never had it.
 
         A computer that was restored from a disk image writes its catalog under a second device id. That id is revoked
         together with the computer.
