@@ -10,7 +10,8 @@ from pathlib import Path
 from blake3 import blake3
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.gets.restore import Order, Restored, Restorer
+from capsa.client.gets.order import Order, Restored
+from capsa.client.gets.restore import Restorer
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.encryption import seal
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER, MEDIA_TYPE_LINK, BlockRef, Kind, Root

@@ -17,9 +17,9 @@ from unittest import mock
 
 from msgspec.structs import replace
 
-from capsa.api.backup import rest, restore
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.restore import run as restore
 from capsa.api.schedule.folders import new_rule
 from capsa.api.schedule.run import keep_folder
 from capsa.client.puts import sources
@@ -74,7 +74,7 @@ def live(seed, also=lambda history: None) -> Counter:
         stack.enter_context(chdir(folder))
         stack.callback(os.umask, os.umask(chance.choice((0o022, 0o077, 0))))
         if chance.random() < 0.6:  # as if all files were old, so that their times are trusted
-            for module, name in ((sources, "RACY_NS"), (rest, "RACY_NS"), (restore, "_TICK_NS")):
+            for module, name in ((sources, "RACY_NS"), (restore, "_TICK_NS")):
                 stack.enter_context(mock.patch.object(module, name, 0))
         history = History(folder, chance, owner)
         try:

@@ -8,7 +8,8 @@ from unittest import mock
 import pytest
 
 from capsa.client.catalog.recorder import CatalogTransaction
-from capsa.client.gets.restore import Order, Restorer, selected
+from capsa.client.gets.order import Order, selected
+from capsa.client.gets.restore import Restorer
 from capsa.client.puts import backlog, jobs
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.sender import SENT_AT_ONCE, Sender

@@ -9,11 +9,12 @@ from unittest.mock import AsyncMock
 import pytest
 
 from capsa.api.backup.mass_changes import confirm_changes
-from capsa.api.backup.restore import restore_folder
-from capsa.api.backup.run import BackupOrder, back_up
+from capsa.api.backup.order import BackupOrder
+from capsa.api.backup.run import back_up
 from capsa.api.health.verdict import ask_health
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
+from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.gets.spool import Spool
 from capsa.core.schedule import DAY, FolderRule

@@ -11,10 +11,11 @@ from dataclasses import replace
 from functools import partial
 from unittest import mock
 
+import msgspec
 import pytest
 
-from capsa.api.backup.restore import restore_folder
-from capsa.api.backup.run import BackupOrder, back_up
+from capsa.api.backup.order import MANUAL, SCHEDULED, BackupOrder, SnapshotRule
+from capsa.api.backup.run import back_up
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
 from capsa.api.copies.verification import verify_copies
@@ -29,6 +30,7 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
 from capsa.api.publications.sharing import share, view_shared
+from capsa.api.restore.run import restore_folder
 from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot, snapshot_service
@@ -76,6 +78,7 @@ from tests.scenarios.test_previews import Friends
 
 pytestmark = pytest.mark.gate
 DAY = 86400
+INTERIM = msgspec.structs.replace(MANUAL, snapshot=SnapshotRule.INTERIM)
 LAST = KeepRules(last=1)
 full = partial(pytest.param, marks=pytest.mark.full)
 
@@ -90,7 +93,9 @@ class Backups(Friends):
 
     async def back_up(self, *, by_hand=True, **rule):
         order = BackupOrder(
-            FolderRule(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule), by_hand, meant=True
+            FolderRule(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule),
+            MANUAL if by_hand else SCHEDULED,
+            meant=True,
         )
         done = await self.at("ann", back_up, order)
         if done.snapshot:
@@ -176,7 +181,6 @@ def _read(folder):
 def among(tmp_path, monkeypatch):
     # The files are old by the simulated clock, whatever the real one says: new ones are always read again.
     monkeypatch.setattr(Fingerprint, "is_racy", lambda *_: False)
-    monkeypatch.setattr("capsa.api.backup.rest.RACY_NS", -(10**19))
 
     def run(names="ann ben", *, copies=1, **of_ben):
         def decorate(story):
@@ -291,7 +295,7 @@ def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(
             return [one.size for one in (await (await home.contents()).look_up("docs/thesis")).versions]
 
         net.write(thesis=20_000)
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), may_snapshot=False))
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), INTERIM))
         net.write(film=800_000)
         await net.back_up(forget=LAST)
         net.write(thesis=800_000)
@@ -311,7 +315,7 @@ def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
     async def story(net):
         net.docs.mkdir()
         (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs", movable=True), may_snapshot=False))
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs", movable=True), INTERIM))
         (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
         await net.back_up(forget=LAST)
         assert await net.held_by_ben() > 10_000_000
@@ -614,7 +618,7 @@ def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
     @among()
     async def story(net):
         net.write(note=3000, photo=50_000)
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), may_snapshot=False))
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), INTERIM))
         await net.switch_off("ben")
         (net.docs / "photo").unlink()
         assert "1 deleted file stays" in (await net.back_up()).left_undone and await net.version("photo")
@@ -812,6 +816,7 @@ def test_a_backup_that_finds_a_loss_by_itself_repairs_earlier_snapshots_and_the_
         with pytest.raises(NotFoundError):  # only Ben's node knows of the damage
             await net.at("ben", lambda home: home.link.fetch(pack))
         await net.at("ann", lambda home: home.files().journal.forget(["docs/mailbox"]))  # as for a recent file
+        await net.at("ann", lambda home: home.files().journal.remember_folder("docs", b"no scan"))
         net.write(note=3000)
         assert (await net.back_up(local_copy="no")).repaired
         await net.check_restores()
@@ -827,7 +832,7 @@ async def rot_until_the_backup_ends(net, monkeypatch, name, then=lambda: None):
         then()
 
     await net.rot(pack := (await net.version(name)).root)
-    monkeypatch.setattr("capsa.api.backup.run.compact_if_due", read_the_pack)
+    monkeypatch.setattr("capsa.api.backup.upkeep.compact_if_due", read_the_pack)
 
 
 @pytest.mark.parametrize("by_hand", [True, full(False)])
@@ -861,7 +866,7 @@ def test_a_backup_that_loses_its_own_listing_counts_each_new_file_once(among, mo
     @among()
     async def story(net):
         async def rot_once(home):
-            monkeypatch.setattr("capsa.api.backup.run.compact_if_due", mock.AsyncMock())
+            monkeypatch.setattr("capsa.api.backup.upkeep.compact_if_due", mock.AsyncMock())
             page = (await find_snapshots(home))[-1].record.listing.id
             net.flip_bit(bytes(await home.link.fetch(page)))
             with suppress(NotFoundError):
@@ -870,7 +875,7 @@ def test_a_backup_that_loses_its_own_listing_counts_each_new_file_once(among, mo
         net.write(thesis=3000, letter=3000)
         await net.back_up()
         net.write(note=3000)
-        monkeypatch.setattr("capsa.api.backup.run.compact_if_due", rot_once)
+        monkeypatch.setattr("capsa.api.backup.upkeep.compact_if_due", rot_once)
         done = await net.back_up()
         assert (done.new, done.files, done.failed) == (1, 3, 0)
 

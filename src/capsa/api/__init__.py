@@ -12,7 +12,7 @@ A method of a client calls one function of these packages, and so does a command
 |---|---|
 | use a home | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
 | run its node | `node_runner`; `schedule` backs up folders beside it; `web`: where it answers HTTP |
-| back up a folder, and restore it | `backup` |
+| back up a folder, and restore it | `backup`, `restore` |
 | put, get, copy, move, remove, restore | `files` |
 | serve programs by their keys, through S3, WebDAV and HTTP | `view` |
 | show files and snapshots in a folder | `mount` |
@@ -35,8 +35,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
-    from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
-    from capsa.api.backup.run import BackupSummary
+    from capsa.api.backup.order import BackupSummary
     from capsa.api.blocking_client import Client
     from capsa.api.copies.compaction import Compaction
     from capsa.api.copies.departure import Departure
@@ -58,6 +57,7 @@ if TYPE_CHECKING:
     from capsa.api.node_runner import run_node
     from capsa.api.publications.folders import Album
     from capsa.api.recovery import recover
+    from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
     from capsa.api.results import (
         Backup,
         Backups,

@@ -11,11 +11,7 @@ from pathlib import Path
 from typing import BinaryIO, Self, Unpack
 
 from capsa.api.backup.mass_changes import confirm_changes
-from capsa.api.backup.restore import dismiss_restore, restore_folder
-from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
-from capsa.api.backup.restore_tar import restore_as_tar
-from capsa.api.backup.run import BackupSummary
-from capsa.api.backup.visits import OnWait, ignore_waiting
+from capsa.api.backup.order import BackupSummary
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.catalog.lookup import refuse_caps, view_now
@@ -35,6 +31,10 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
 from capsa.api.publications.sharing import share
+from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
+from capsa.api.restore.run import dismiss_restore, restore_folder
+from capsa.api.restore.tar import restore_as_tar
+from capsa.api.restore.visits import OnWait, ignore_waiting
 from capsa.api.results import (
     Backups,
     CopiedFile,

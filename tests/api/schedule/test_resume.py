@@ -280,7 +280,7 @@ async def test_the_last_run_is_restored_however_soon_it_came_and_whoever_stored_
 async def test_a_run_is_restored_though_copies_were_missing_and_waiting_for_them_piles_up_no_snapshots(
     house, monkeypatch
 ):
-    monkeypatch.setattr("capsa.api.backup.run._COPIES_S", 0.0)
+    monkeypatch.setattr("capsa.api.backup.pipeline._COPIES_S", 0.0)
     laptop = await house.first(OFTEN + "copies = 2")  # there is only one other computer
     laptop.write(letter=b"Monday", draft=b"Monday")
     await laptop.next_run()
@@ -596,7 +596,7 @@ async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monk
         raise OSError("lost")
 
     with monkeypatch.context() as patch, pytest.raises(OSError, match="lost"):
-        patch.setattr("capsa.api.backup.run._Run._finish", lost)
+        patch.setattr("capsa.api.backup.pipeline._Ending.compare", lost)
         await laptop.night()
     async with laptop.client() as client:
         await client.wait()

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets.attributes import Outfit
-from capsa.client.gets.group_commit import finish_all
+from capsa.client.gets.batch import finish_all
 from capsa.client.gets.target_file import PartFile, part_path
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError

@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets import group_commit
-from capsa.client.gets.restore import BUDGET, WEIGHT_MIN, Restored
+from capsa.client.gets import batch
+from capsa.client.gets.order import Restored
+from capsa.client.gets.restore import BATCH_FILES, FETCHES_AT_ONCE
 from capsa.client.gets.target_file import part_path
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, Buffer
@@ -79,7 +80,7 @@ async def test_a_tree_comes_back_and_a_repeat_changes_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, unnamed: bool
 ) -> None:
     """With files that have no name until they are whole, and where the file system has none such."""
-    monkeypatch.setattr(group_commit, "may_be_unnamed", lambda folder: unnamed)
+    monkeypatch.setattr(batch, "may_be_unnamed", lambda folder: unnamed)
     vault = Vault()
     expected = a_tree(vault)
     outcomes = await vault.restore(tmp_path / "not" / "there", "t")
@@ -400,7 +401,7 @@ async def test_small_files_that_come_together_show_that_the_network_is_there(tmp
 
     vault = Slow()
     vault.silent.add(vault.file("a", b"silent").cap.root)
-    contents = {f"f{index:04}": str(index).encode() for index in range(200)}
+    contents = {f"f{index:04}": str(index).encode() for index in range(2 * BATCH_FILES)}
     vault.near = {vault.file(key, data).cap.root for key, data in contents.items()}
     assert failed(await vault.restore(tmp_path)) == {"a": UnreachableError}
     assert tree_of(tmp_path) == contents
@@ -529,9 +530,9 @@ async def test_many_are_on_their_way_at_once_but_no_more_than_fit(tmp_path: Path
 
     vault = Counting()
     for index in range(500):
-        vault.file(f"f{index}", b"x")
+        vault.file(f"f{index}", b"%d" % index)
     assert failed(await vault.restore(tmp_path)) == {}
-    assert 16 < vault.most <= BUDGET // WEIGHT_MIN
+    assert 16 < vault.most <= FETCHES_AT_ONCE
 
 
 @pytest.mark.full

@@ -11,7 +11,7 @@ import pytest
 
 from capsa.client.gets import target_file
 from capsa.client.gets.attributes import Outfit
-from capsa.client.gets.group_commit import finish_all
+from capsa.client.gets.batch import finish_all
 from capsa.client.gets.target_file import OpenTarget, UnnamedFile, may_be_unnamed
 from capsa.errors import CapsaError, RefusedError
 

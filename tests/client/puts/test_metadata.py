@@ -11,7 +11,8 @@ import pytest
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.bin.restorer import RestoreRequest
-from capsa.client.gets.restore import Order, Restored, Restorer, selected
+from capsa.client.gets.order import Order, Restored, selected
+from capsa.client.gets.restore import Restorer
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.client.puts.walk import walk
 from capsa.core.files.restore_paths import Selection

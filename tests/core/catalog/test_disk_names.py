@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets.restore import Order
+from capsa.client.gets.order import Order
 from capsa.core.catalog.disk_names import exact_names, full_key
 from capsa.core.catalog.notes import describe
 from capsa.core.files.attributes import with_name

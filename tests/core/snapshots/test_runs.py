@@ -33,7 +33,7 @@ def test_the_record_of_a_run_is_written_as_ever_and_begins_like_any_other():
     [(100, 10, 10, False), (100, 11, 10, True), (210, 21, 0, False), (209, 0, 21, True), (20, 20, 0, False)],
 )
 def test_over_a_tenth_and_more_than_twenty_is_an_upheaval(files, changed, gone, pins):
-    assert Tally(files, 1000, changed, gone, 1000).is_upheaval is pins
+    assert Tally(files, 1000, changed, gone, 1000).is_mass_change is pins
 
 
 def test_a_twentieth_of_the_files_is_nearly_none():

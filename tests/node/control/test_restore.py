@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.gets.restore import Order, Restored, Restorer, selected
+from capsa.client.gets.order import Order, Restored, selected
+from capsa.client.gets.restore import Restorer
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import Get

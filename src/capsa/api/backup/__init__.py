@@ -1,8 +1,8 @@
-"""Back up a folder once, and restore it. `capsa.api.schedule` says when, and with which settings.
+"""Back up a folder once. `capsa.api.schedule` says when, and with which settings.
 
-Begin with `run`, which stores its `sources` between two `hooks`; `ownership` keeps folders of one name apart, and
-`history_import` adds older states. `restore` and `restore_tar` follow a `restore_plan`, which makes a `choice` among
-the snapshots; `comparison` looks at what is on the disk. `mass_changes` notices when most files go or change.
+Begin with `pipeline`, whose stages are `changes`, `storing`, `deletions` and `upkeep`. `run` carries out an `order` by
+running it between two `hooks`. `ownership` keeps folders of one name apart, `history_import` adds older states, and
+`mass_changes` notices when most files go or change.
 
 May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `snapshots`.
 """

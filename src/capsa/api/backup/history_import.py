@@ -11,7 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.backup.run import BackupOrder, BackupSummary, name_holders
+from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.backup.run import name_holders
 from capsa.api.backup.sources import sources_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import portable

@@ -15,7 +15,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import part_of, status_of
-from capsa.client.gets.restore import selected
+from capsa.client.gets.order import selected
 from capsa.client.puts.walk import shown
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import newest_first

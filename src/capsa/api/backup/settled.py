@@ -10,7 +10,7 @@ from msgspec.structs import asdict, replace
 
 from capsa.api.files.sources import PutSources
 from capsa.client.puts.jobs import Job
-from capsa.client.puts.walk import Found
+from capsa.client.puts.walk import Found, Select, select_all
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError, from_os_error
 from capsa.runtime import Clock
@@ -45,9 +45,9 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
         """Return the same sources without what changed lately."""
         return cls(**asdict(replace(sources, unstored=set(), replaces=False)), clock=clock, quiet_s=quiet_s, busy=set())
 
-    def find(self) -> Iterator[Found]:
+    def find(self, select: Select = select_all) -> Iterator[Found]:
         """Yield all files to put that have settled."""
-        for found in PutSources.find(self):
+        for found in PutSources.find(self, select):
             if isinstance(found, Job) and self._is_busy(found):
                 self.busy.add(found.key)
                 if found.fingerprint is not None:

@@ -15,7 +15,7 @@ from capsa.api.home.places import local
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.gets.restore import selected
+from capsa.client.gets.order import selected
 from capsa.client.puts.exclude_files import read_exclude_files
 from capsa.client.puts.mounts import CACHE_TAG
 from capsa.client.snapshots.lookup import open_snapshot

@@ -41,7 +41,8 @@ async def wants_local_copy(
 
 async def _first_claims(contents: Contents, key: str) -> list[ClaimId]:
     files = (view.current async for view in contents.scan_folder(key) if view.current)
-    async for claims in abatched((one.claim async for one in files if one.size > TINY_SIZE_MAX), _SAMPLE):
+    droppable = (one.claim async for one in files if one.packing or one.size > TINY_SIZE_MAX)
+    async for claims in abatched(droppable, _SAMPLE):
         return claims
     return []
 

@@ -12,7 +12,7 @@ from capsa.api.snapshots.point_in_time import look_back
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.gets.archive import Archiver
-from capsa.client.gets.restore import selected
+from capsa.client.gets.order import selected
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import incomplete

@@ -128,7 +128,7 @@ class Mirror:
                 ),
                 sources.unstored,
                 predecessors,
-                sources.findings.failed if sources.findings else (),
+                sources.findings,
             )
             for path in sources.paths
             if is_folder(path)

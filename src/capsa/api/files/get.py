@@ -20,9 +20,10 @@ from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
 from capsa.client.gets.attributes import AttributeRules
 from capsa.client.gets.blocks import PostponedError
+from capsa.client.gets.order import Comparison, Order, Restored, Wanted
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
-from capsa.client.gets.restore import Comparison, Order, Restored, Restorer, Wanted
+from capsa.client.gets.restore import Restorer
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.puts.jobs import Progress
 from capsa.client.puts.journal import Journal
@@ -209,9 +210,14 @@ async def get_folder(
         raise nothing_under(selection.key)
 
 
-async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins:
+async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins | None:
+    """Return the notes on restored files of the owner's other computers; None if there never were any."""
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = shown if isinstance(shown, CurrentContents) else await connection.contents()
+    roster, home = await connection.roster(), connection.home
+    living = (node for node, owner in roster.nodes.items() if owner == home.owner)
+    if {*living, *roster.revoked_devices(home.owner), *current.newest} <= {home.node}:
+        return None
     return RestoredOrigins(journal, current, order, connection.home.node, connection.workers)
 
 

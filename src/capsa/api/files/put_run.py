@@ -121,14 +121,19 @@ class PutRun:
 
     async def put(self, files: Files, progress: Progress) -> AsyncIterator[PutResult]:
         """Store everything, and yield each file when it is durable and recorded; raises as `Files.put`."""
-        findings = self._sources.findings
+        findings, found = self._sources.findings, self._changes()
         for _ in range(_WALKS_MAX):
-            found = self._sources.find()
             async for result in self._put_found(files, filter(findings.is_new, found) if findings else found, progress):
                 yield result
             # A file that was renamed meanwhile may have been missed under both names.
             if findings is None or not await files.workers.run(Lane.SEAL, findings.folders.find_changes):
                 return
+            found = self._sources.find()
+
+    def _changes(self) -> Iterable[Found]:
+        """Return the changes that a scan has found; without one, all that a walk finds."""
+        scan = self._sources.findings and self._sources.findings.scan
+        return scan.changes if scan and scan.is_incremental else self._sources.find()
 
     async def _put_found(self, files: Files, walked: Iterable[Found], progress: Progress) -> AsyncIterator[PutResult]:
         way, self._again = self._way(files), []
@@ -156,6 +161,8 @@ class PutRun:
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
             self._note(stored.key, stored.error, stored.version)
+            if self._sources.findings is not None and (stored.growing or stored.durable < stored.wanted):
+                self._sources.findings.doubt(stored.key)
             yield stored
         await self._origins.flush(files.journal)
 
@@ -170,7 +177,7 @@ class PutRun:
     async def preview(self, files: Files) -> AsyncIterator[PutResult]:
         """Report what `put` would do, without doing it."""
         way = self._way(files, dry_run=True)
-        async for found in files.preview(self._jobs(self._sources.find()), self._options):
+        async for found in files.preview(self._jobs(self._changes()), self._options):
             while self._aside:
                 yield self._aside.popleft()
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)

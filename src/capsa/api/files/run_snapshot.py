@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from operator import attrgetter
 from shlex import quote
@@ -23,12 +24,15 @@ from capsa.client.puts.mounts import CACHE_TAG, Mounts
 from capsa.client.puts.walk import Skipped, shown, walk
 from capsa.client.snapshots.checkpoints import read_checkpoint, write_checkpoint
 from capsa.client.snapshots.listings import current_of
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.maker import Difference
 from capsa.client.snapshots.series import count_changes, newest_first
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR, overlap
 from capsa.core.files.pages import Kind
+from capsa.core.snapshots.listing import LISTING
 from capsa.core.snapshots.runs import (
     CHANGING_SIZE_MAX,
     PINNED,
@@ -66,19 +70,18 @@ class RunSnapshot:
         """The Lamport time of the folder's last checkpoint, when the run began."""
         self.away: list[str] = []
         """The keys of the disks in the folder that are not mounted, and keep their files."""
-        self.is_overtaken = False
-        """Whether a version that the run read is no longer the current one."""
         self.interims: list[StoredSnapshot] = []
         """The interim snapshots that this one replaces."""
-        self._is_interim = self._follows_interim = self._lacks_later = False
+        self._is_interim = self._is_meant = self._follows_interim = self._lacks_later = False
 
     @classmethod
     async def open(
-        cls, connection: HomeConnection, sources: PutSources, path: str, *, interim: bool = False
+        cls, connection: HomeConnection, sources: PutSources, path: str, *, interim: bool = False, meant: bool = False
     ) -> RunSnapshot:
         """Find the snapshot before, and the disks that it had and that are away now.
 
-        Unless this one is `interim`, it is compared with the last regular snapshot.
+        Unless this one is `interim`, it is compared with the last regular snapshot. If the owner `meant` all
+        changes, the folder may be empty, and disks that are away do not keep their files.
         """
         key, here = sources.key_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
@@ -87,18 +90,22 @@ class RunSnapshot:
         run = cls(connection, sources, path, next((one for one in earlier if interim or not one.interim), None))
         run.interims = [one for one in earlier if one.interim and one.maker == here]
         run._is_interim, run._follows_interim = interim, any(one.interim for one in earlier[:1])
+        run._is_meant = meant
         run._checkpoint = await read_checkpoint(await connection.contents(), here, key)
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
-        if (before := run.before) and before.run and (before.maker, before.run.folder) == (here, portable(path)):
+        before = None if meant else run.before
+        if before and before.run and (before.maker, before.run.folder) == (here, portable(path)):
             run.away = sorted(set(before.run.disks) - run._disks(mounts).keys())
         return run
 
     async def check_not_emptied(self, *, nearly: bool = True) -> None:
         """Raise `RefusedError` if the folder has lost all its files, or `nearly`, as when its disk is not mounted."""
-        if self._sources.streams:
+        if self._sources.streams or self._is_meant:
             return
         files = max(0, self.before.record.files - len(self._sources.unfinished)) if self.before else 0
         fewest = min(files, 1) if self.away or not (nearly and self.before and self.before.run) else fewest_files(files)
+        if (scan := self._findings.scan) and scan.unchanged_files >= fewest:
+            return
         if not fewest or (found := await self._connection.workers.run(Lane.SEAL, self._count, fewest)) == fewest:
             return
         if files == 1 and self.before and (await self._listing().look_up(self.key)).current:  # it was empty then, too
@@ -126,11 +133,13 @@ class RunSnapshot:
         self._lamport = contents.lamport
         self.away = [key for key in self.away if await contents.is_folder(key)]
         self._findings.passed.update(self.away)
+        count = partial(count_changes, now=contents, folder=self.key, shown=self._shown, verbose=verbose)
         with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
-            return await count_changes(self._listing(), contents, self.key, self._shown, verbose=verbose)
-        return await count_changes(
-            Contents(self._connection.link, {}), contents, self.key, self._shown, verbose=verbose
-        )
+            if self.before and self.before.id == self._findings.snapshot and self._findings.changed_keys is not None:
+                tally = await count(self._listing(), keys=self._findings.changed_keys)
+                return replace(tally, files=self.before.record.files)
+            return await count(self._listing())
+        return await count(Contents(self._connection.link, {}))
 
     async def pin_before(self) -> Snapshot | None:
         """Keep the snapshot before from all rules; one of another computer as a copy, since only that may change it."""
@@ -143,8 +152,10 @@ class RunSnapshot:
 
     async def make(self, *, owns: bool = False) -> Snapshot:
         """Make the snapshot, after `compare`."""
+        keys = self._findings.changed_keys
+        since = None if keys is None else Difference(self._findings.snapshot, KeyRanges(map(KeyRange.only, keys)))
         async with snapshot_service(self._connection) as service:
-            made = await service.make(self.key, run=self.record(owns=owns), shown=self._shown)
+            made = await service.make(self.key, run=self.record(owns=owns), shown=self._shown, since=since)
         return await check_snapshot(self._connection, Snapshot.of(made))
 
     async def checkpoint(self) -> None:
@@ -153,15 +164,6 @@ class RunSnapshot:
         last = await read_checkpoint(await connection.contents(), connection.home.node, self.key)
         if last is None or last < self._last_change:
             await write_checkpoint(connection.files().recorder, self.key)
-
-    async def repeat(self) -> Snapshot | None:
-        """Make the snapshot of a run that finds all as the one before did; None if that one cannot be built on."""
-        if (before := self.before) is None or before.run is None:
-            return None
-        run = replace(before.run, lamport=(await self._connection.contents()).lamport)
-        async with snapshot_service(self._connection) as service:
-            made = await service.repeat(before, run)
-        return None if made is None else Snapshot.of(made)
 
     def record(self, *, owns: bool) -> RunRecord:
         """Return what the snapshot is to say of its run."""
@@ -205,7 +207,9 @@ class RunSnapshot:
             versions = view.metadata if entry.is_folder_metadata else view.versions
             if len(versions) > 1:
                 entries[place] = next(filter(self._findings.was_read, versions), entry)
-                self.is_overtaken |= entries[place] != entry
+                if entries[place] != entry:
+                    self._findings.doubt(view.key)
+        self._findings.check_shown(view.key, entries)
         return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 
     def _shows(self, version: VersionEntry) -> bool:
@@ -247,8 +251,8 @@ class RunSnapshot:
         return {f"{self.key}{SEPARATOR}{key}": name for key, name in mounts.disks.items()}
 
     def _listing(self) -> Contents:
-        link = self._connection.link
-        return open_snapshot(link, self.before) if self.before else Contents(link, {})
+        link, pages = self._connection.link, self._connection.catalog.pages
+        return Contents(link, {LISTING: self.before.record.listing} if self.before else {}, lasting=pages)
 
 
 def _encode_tag(tag: str) -> bytes:

@@ -20,7 +20,7 @@ from capsa.client.puts.findings import Findings
 from capsa.client.puts.jobs import Job, Stored
 from capsa.client.puts.mounts import Borders, Mounts, made_up_devices, own_devices
 from capsa.client.puts.sources import FileSource, Readable, StreamSource
-from capsa.client.puts.walk import Found, folder_id, named_exactly, shown, walk
+from capsa.client.puts.walk import Found, Select, folder_id, named_exactly, select_all, shown, walk
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError, UsageError
 
@@ -70,12 +70,12 @@ class PutSources(Struct, frozen=True):
         """Return the key of one of the paths."""
         return key_of(path) if self.key is None else self.key
 
-    def find(self) -> Iterator[Found]:
-        """Yield all files to put, finding each when it is asked for."""
+    def find(self, select: Select = select_all) -> Iterator[Found]:
+        """Yield all files to put, finding each when it is asked for; of folders, those that are selected."""
         yield from self.streams
         for path in self.paths:
             try:
-                yield from self._found(path)
+                yield from self._found(path, select)
             except CapsaError as error:
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
@@ -84,13 +84,14 @@ class PutSources(Struct, frozen=True):
         prefixes = [self.key_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
         return any(not prefix or f"{key}/".startswith(f"{prefix}/") for prefix in prefixes)
 
-    def _found(self, path: str) -> Iterator[Found]:
+    def _found(self, path: str, select: Select) -> Iterator[Found]:
         key = self.key_of(path)
         if is_folder(path):
             if self.findings is not None:
                 self.findings.mounts.setdefault(path, Mounts(path))
             listed = self.findings.folders if self.findings else None
-            for one in walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)), listed=listed):
+            rules, borders = self.exclusions.of(path), self.borders_of(Path(path))
+            for one in walk(path, key, rules, borders=borders, listed=listed, select=select):
                 if not (isinstance(one, Job) and one.is_folder and one.key in self.unfinished):
                     yield one
         elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from capsa.api.backup.choice import rank_backups, with_later_files
 from capsa.api.home.connection import HomeConnection
 from capsa.api.mount.stats import Scope
+from capsa.api.restore.choice import rank_backups, with_later_files
 from capsa.api.view.tree import Tree
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshots
 from capsa.core.snapshots.folder_names import LATEST, name_folders, name_links

@@ -4,5 +4,6 @@ Begin with `scheduler`, which starts a process of `run` for each folder that is 
 node. `folders` changes the schedule, `backups` stores it in the network, and `resume` takes it over on a new
 computer.
 
-May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `publications`, `snapshots`, `thumbnails`.
+May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `publications`, `restore`, `snapshots`,
+`thumbnails`.
 """

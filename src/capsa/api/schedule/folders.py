@@ -14,8 +14,9 @@ from msgspec.structs import replace
 
 from capsa.api.backup.history_import import import_folder
 from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.backup.order import BackupOrder, BackupSummary
 from capsa.api.backup.ownership import find_clash, taken
-from capsa.api.backup.run import BackupOrder, BackupSummary, back_up
+from capsa.api.backup.run import back_up
 from capsa.api.backup.settled import check_folder
 from capsa.api.files.put import make_put_options
 from capsa.api.files.put_run import PutResult

@@ -16,7 +16,13 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.backup.choice import (
+from capsa.api.files.get import get_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import doubt_about, local, without_links
+from capsa.api.home.schedule_settings import forget_table
+from capsa.api.home.settings import add_folder
+from capsa.api.keystore.unattended import can_open_unattended
+from capsa.api.restore.choice import (
     NAMED_MAX,
     Later,
     describe_flaws,
@@ -31,14 +37,8 @@ from capsa.api.backup.choice import (
     rank_backups,
     with_later_files,
 )
-from capsa.api.backup.restore_tally import UNREADABLE
-from capsa.api.backup.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
-from capsa.api.files.get import get_folder
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import doubt_about, local, without_links
-from capsa.api.home.schedule_settings import forget_table
-from capsa.api.home.settings import add_folder
-from capsa.api.keystore.unattended import can_open_unattended
+from capsa.api.restore.tally import UNREADABLE
+from capsa.api.restore.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
 from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
 from capsa.api.schedule.backups import (
     RESUME_LOCK,
@@ -61,7 +61,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import status_of
-from capsa.client.gets.restore import Order, selected
+from capsa.client.gets.order import Order, selected
 from capsa.client.gets.target_tree import is_missing_itself
 from capsa.client.puts.exclude_files import MISSING_HINT
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot

@@ -20,7 +20,8 @@ from typing import Final
 
 import msgspec
 
-from capsa.api.backup.run import BackupOrder, BackupSummary, back_up
+from capsa.api.backup.order import SCHEDULED, WATCHED, BackupOrder, BackupSummary
+from capsa.api.backup.run import back_up
 from capsa.api.backup.settled import check_folder
 from capsa.api.home.connection import HomeConnection, watch_node
 from capsa.api.keystore.unattended import StaleFileError, open_unattended
@@ -91,9 +92,8 @@ async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
         await check_first_run(connection, order.rule)
     rule = msgspec.structs.replace(order.rule, forget=order.rule.forget or order.forget)
     waits: list[float] = []
-    how = BackupOrder(
-        rule, False, order.snapshot, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append
-    )
+    policy = SCHEDULED if order.snapshot else WATCHED
+    how = BackupOrder(rule, policy, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append)
     summary = await back_up(connection, how)
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from capsa.client.link import HomeLink
+from capsa.core.batches import batched
 from capsa.core.catalog.live import LiveCursor
 from capsa.core.catalog.lookup import KeyStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
@@ -16,6 +17,7 @@ from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.encryption import SUITE_COMPRESSED
 from capsa.core.files.names import SEPARATOR, Spellings, usual
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.messages import LIST_MAX
 from capsa.errors import NotFoundError, UnreachableError
 
 PAGES_CACHED_MAX: Final = 128
@@ -34,6 +36,7 @@ class LastingPages:
     def __init__(self) -> None:
         self._pages: OrderedDict[BlockId, Page] = OrderedDict()
         self._items = 0
+        self.items_max = ITEMS_LASTING_MAX
         self.added = 0
         """How many were ever added."""
 
@@ -49,7 +52,7 @@ class LastingPages:
         self._pages[block] = page
         self.added += 1
         self._items += len(page.items)
-        while self._items > ITEMS_LASTING_MAX:
+        while self._items > self.items_max:
             self.drop(next(iter(self._pages)))
 
     def drop(self, block: BlockId) -> None:
@@ -180,6 +183,11 @@ class Contents:
     async def look_up_all(self, keys: Iterable[str]) -> dict[str, KeyView]:
         """Return all that is known of each key, in one walk."""
         return await self.drive(look_up_all(self.roots.values(), keys))
+
+    async def views_of(self, keys: Iterable[str]) -> AsyncIterator[list[KeyView]]:
+        """Yield the same in order, up to `LIST_MAX` keys at a time."""
+        for some in batched(sorted(keys), LIST_MAX):
+            yield [*(await self.look_up_all(some)).values()]
 
     def live(self, keys: KeyRange) -> LiveCursor:
         """Return a cursor over the keys in a range that have a current version."""

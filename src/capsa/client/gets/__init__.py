@@ -1,6 +1,6 @@
 """Get files and folders: from `blocks` to files on the disk. Begin with `reader` for a file, `restore` for a folder.
 
-Both write a `target_file`; a restore works in a `target_tree`, and makes many files durable by `group_commit`.
+Both write a `target_file`. A restore follows an `order`, and writes one `batch` after the other into a `target_tree`.
 
 May use, of the packages beside it: `catalog`, `files`, `puts`.
 """

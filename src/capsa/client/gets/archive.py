@@ -16,8 +16,8 @@ from blake3 import blake3
 from msgspec import Struct, field
 
 from capsa.client.gets.blocks import LastingBlocks, ManyBlocks
-from capsa.client.gets.reader import FileReader, check_digest
-from capsa.client.gets.restore import check_root, pack_by_pack
+from capsa.client.gets.order import pack_by_pack
+from capsa.client.gets.reader import FileReader, check_digest, check_root
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import unspell
 from capsa.core.files.pages import Kind, Root
@@ -111,7 +111,7 @@ class Archiver:
         self, versions: AsyncIterator[VersionEntry]
     ) -> AsyncGenerator[Callable[[], Awaitable[Sequence[_Piece]]], None]:
         small, size = list[VersionEntry](), 0
-        async for version in pack_by_pack(versions, {}):
+        async for version in (one async for together in pack_by_pack(versions) for one in together):
             if small and (size + version.size > _PIECE_SIZE or len(small) == _FILES_TOGETHER):
                 yield partial(self._read_all, small)
                 small, size = [], 0

@@ -17,6 +17,7 @@ from capsa.client.gets.blocks import BlockSource, PageCache
 from capsa.client.gets.target_file import PartFile
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encryption import padme
 from capsa.core.files.caps import Cap
 from capsa.core.files.chunks import is_chunk, open_chunk, open_packed_chunk, open_root
@@ -288,6 +289,13 @@ class _Sink:
     def finish(self) -> None:
         if self._digest is not None:
             check_digest(self._root, self._digest)
+
+
+def check_root(root: Root, version: VersionEntry) -> None:
+    """Raise `IntegrityError` unless a root page is what the catalog says of it."""
+    same = (root.kind, root.size) == (version.kind, version.size)
+    if not same or (root.kind is Kind.FILE and root.digest != version.digest):
+        raise IntegrityError("The catalog and the stored file contradict each other.", "Put the file again.")
 
 
 def check_digest(root: Root, digest: blake3) -> None:

@@ -12,6 +12,7 @@ import stat
 import unicodedata
 from collections import OrderedDict
 from enum import Enum, auto
+from functools import lru_cache
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -23,6 +24,7 @@ from capsa.client.gets.target_file import open_parent, sync_names
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import UNFINISHED, RestorePath
+from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
 from capsa.stores.durable_files import sync_whole
 
@@ -44,10 +46,12 @@ class TargetTree:
         self.root = root
         self._folders: OrderedDict[tuple[str, ...], int] = OrderedDict()
         self._unsynced: dict[tuple[str, ...], int] = {}
+        self._made = HashSet()
+        self._folder_path = lru_cache(_OPEN_MAX)(lambda folders: root.joinpath(*folders))
 
     def path_of(self, place: RestorePath) -> Path:
         """Return the path of a place, for messages only."""
-        return self.root.joinpath(*place.folders, place.name)
+        return self._folder_path(place.folders) / place.name
 
     def open(self, folders: tuple[str, ...], *, make: bool = False) -> int:
         """Return a descriptor of a folder, which the tree closes; with `make`, create missing folders.
@@ -81,6 +85,10 @@ class TargetTree:
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be accessed") from error
         return found
+
+    def is_new(self, place: RestorePath) -> bool:
+        """Whether a place is in a folder that this tree has made, so that nothing was there before."""
+        return place.folders in self._made
 
     def open_file(self, place: RestorePath) -> int:
         """Return a descriptor of the file at a place, for reading; the caller closes it."""
@@ -217,6 +225,7 @@ class TargetTree:
         parent, mode = self.open(place.folders, make=True), stat.S_IRWXU if adopt else UNFINISHED
         try:
             os.mkdir(place.name, stat.S_IRWXU, dir_fd=parent)
+            self._made.add((*place.folders, place.name))
         except FileExistsError:
             if not adopt:
                 return
@@ -316,6 +325,7 @@ class TargetTree:
         try:
             if made:
                 _let_owner_in(descriptor)
+                self._made.add(folders)
                 self._note(folders[:-1], parent)
             else:
                 _check_spelling(parent, name, path)

@@ -20,6 +20,7 @@ from capsa.client.catalog.removal import Removed
 from capsa.client.catalog.versions import version_id
 from capsa.client.puts.exclusions import NO_RULES, Rules
 from capsa.client.puts.file_writer import Files
+from capsa.client.puts.findings import Findings
 from capsa.client.puts.journal import Origin
 from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
 from capsa.client.puts.walk import by_part, open_folder
@@ -189,14 +190,16 @@ class FolderMirror:
         folder: StoredFolder,
         unstored: Collection[tuple[int, int]],
         predecessors: Collection[NodeId],
-        unread: Iterable[str] = (),
+        findings: Findings | None = None,
     ) -> None:
         """Compare a folder with what this device and its `predecessors` stored from it.
 
         `unstored` are sizes and times of files that could not be stored: one may have been renamed, so what is equal
-        stays. The folders around `unread` keys are not empty, so they keep their metadata.
+        stays. The folders around files that failed are not empty, so they keep their metadata. If the `findings` of the
+        put tell which keys have changed, only these are compared.
         """
-        self._occupied = {folder for key in unread for folder in folders_of(key)}
+        self._occupied = {folder for key in (findings.failed if findings else ()) for folder in folders_of(key)}
+        self._findings = findings or Findings()
         self.folder = folder
         self._files = files
         self._unstored = unstored
@@ -207,8 +210,12 @@ class FolderMirror:
         """Yield the folder's keys, in order; `IncompleteError` rather than a guess."""
         self.folder.begin()
         contents = await self._files.catalog.contents()
-        async for views in abatched(contents.scan(self.folder.prefix), LIST_MAX):
-            share = await self._compare(views)
+        batches = abatched(contents.scan(prefix := self.folder.prefix), LIST_MAX)
+        if (scan := self._findings.scan) and scan.is_incremental:
+            batches = contents.views_of(key for key in scan.changed_keys if key.startswith(prefix))
+            yield KeyShare(scan.unchanged_files, (), (), {})
+        async for views in batches:
+            share = await self._compare([view for view in views if view.current])
             if share.gone:
                 contents.check_whole("Nothing was taken out of the view")
             yield share

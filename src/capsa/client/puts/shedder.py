@@ -60,7 +60,7 @@ class Shedder:
                 lost = [job for job in batch if job.repeatable and not (done[job.key].local or done[job.key].durable)]
                 if lost and room.takers:
                     done |= {one.key: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
-                gone = await self.shed_files([key for key, one in done.items() if one.local and _can_go(one)])
+                gone = await self.shed_files([key for key, one in done.items() if one.local and can_be_shed(one)])
                 for key, one in done.items():
                     yield (
                         replace(one, local=False, durable=one.durable - 1, wanted=one.wanted - 1)
@@ -104,6 +104,7 @@ class Shedder:
         return part
 
 
-def _can_go(stored: Stored) -> bool:
+def can_be_shed(stored: Stored) -> bool:
+    """Whether a backup without a local copy drops that of this file."""
     is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
     return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and stored.wanted > 1

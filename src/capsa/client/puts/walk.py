@@ -22,7 +22,7 @@ from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
 from capsa.client.puts.mounts import CACHE_TAG, NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
-from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource, SpecialSource
+from capsa.client.puts.sources import FileSource, FolderSource, LinkSource, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import plain, spell_exactly
 from capsa.core.files.long_keys import anchor_of, is_deep, shorten
@@ -51,6 +51,14 @@ class Skipped(Struct, frozen=True):
 
 Found: TypeAlias = Job | Skipped | Stored
 """A file to put, something that is skipped, or something that cannot be put (with its error)."""
+Select: TypeAlias = Callable[[str, os.stat_result, Mapping[str, os.stat_result]], Container[str]]
+"""Is given a folder's key, its status, and those of its entries by their parts of keys; returns the parts to yield."""
+ITSELF: Final = ""
+"""The part that selects the folder itself."""
+
+
+def select_all(folder: str, status: os.stat_result, entries: Mapping[str, os.stat_result]) -> Container[str]:
+    return {ITSELF, *entries}
 
 
 class _DirEntry(NamedTuple):
@@ -58,9 +66,11 @@ class _DirEntry(NamedTuple):
     """Its part of the key; with a final slash for a folder, as in its files' keys."""
     name: str
     """The name on the disk."""
-    mode: int
-    fingerprint: Fingerprint
-    attributes: bytes
+    status: os.stat_result
+
+    @classmethod
+    def of(cls, part: str, name: str, status: os.stat_result) -> _DirEntry:
+        return cls(part + SEPARATOR if stat.S_ISDIR(status.st_mode) else part, name, status)
 
 
 class _Folder(Struct):
@@ -71,8 +81,6 @@ class _Folder(Struct):
     rules: Rules
     place: FolderPlace
     rest: Iterator[_DirEntry]
-    fingerprint: Fingerprint | None = None
-    attributes: bytes = b""
 
     def path_of(self, name: str) -> str:
         return f"{self.path}{name}" if self.path.endswith(os.sep) else f"{self.path}{os.sep}{name}"
@@ -121,6 +129,7 @@ def walk(
     borders: Borders = NO_BORDERS,
     listed: ListedFolders | None = None,
     on_enter: Callable[[str], None] = lambda path: None,
+    select: Select = select_all,
 ) -> Iterator[Found]:
     """Yield everything in a folder, under keys that begin with `prefix` (empty: with nothing), folder by folder.
 
@@ -129,8 +138,10 @@ def walk(
     only excluded or skipped files is stored as an empty one. A `.capsaignore` that cannot be read is reported, and
     nothing of its folder is stored, since that may include what should be excluded. Folders outside the `borders` are
     skipped. Holds one listing for each level of the tree. `on_enter` gets the path of each folder before it is listed.
+    All folders are entered, whatever is selected.
     """
-    return _Walk(borders, Mounts(folder), len(prefix) + 1 if prefix else 0, listed, on_enter).run(folder, prefix, rules)
+    start = len(prefix) + 1 if prefix else 0
+    return _Walk(borders, Mounts(folder), start, listed, on_enter, select).run(folder, prefix, rules)
 
 
 class _Walk:
@@ -141,6 +152,7 @@ class _Walk:
         start: int,
         listed: ListedFolders | None,
         on_enter: Callable[[str], None],
+        select: Select,
     ) -> None:
         """Begin a walk; `start` is where in a key the path within the tree begins."""
         self._borders = borders
@@ -148,6 +160,7 @@ class _Walk:
         self._start = start
         self._known = listed
         self._on_enter = on_enter
+        self._select = select
         self._attributes = AttributeReader()
         self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
 
@@ -163,44 +176,48 @@ class _Walk:
             key = here.key_of(part)
             if (error := _fault(key, entry.name, self._start)) is not None:
                 yield Stored(key, error=error)
-            elif stat.S_ISDIR(entry.mode):
+            elif stat.S_ISDIR(entry.status.st_mode):
                 path = here.path_of(entry.name)
                 if self._known and self._known.is_unchanged(path):
                     continue
-                place = self._mounts.place(here.place, part, path, entry.fingerprint.device)
+                place = self._mounts.place(here.place, part, path, entry.status.st_dev)
                 yield from self._enter(path, key, here.rules, place, here.place.text_of(part))
             else:
-                yield named_exactly(_job(here.path_of(entry.name), key, entry, here.place.text_of(part)))
+                yield _job(here.path_of(entry.name), key, entry.status, self._attributes, here.place.text_of(part))
 
     def _enter(
         self, path: str, key: str, rules: Rules, place: FolderPlace | None, found_at: str = ""
     ) -> Iterator[Found]:
         """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top."""
-        here = _Folder(path, key, rules, place or self._mounts.top, iter(()))
+        here, is_top = _Folder(path, key, rules, place or self._mounts.top, iter(())), place is None
         reported: list[Skipped | Stored] = []
         self._on_enter(path)
         try:
-            entries = self._listed(here, reported, follow=place is None)
+            status, by_name = self._listed(here, reported, follow=is_top)
         except CapsaError as error:
             yield Stored(key or shown(path), error=error)
             return
         yield from reported
-        if entries:
-            here.rest = iter(entries)
+        names = {} if _are_plain(by_name) else by_part(by_name)
+        entries = {part: by_name[name] for part, name in names.items()} if names else by_name
+        selected = self._select(key, status, entries)
+        if wanted := [part for part, one in entries.items() if part in selected or stat.S_ISDIR(one.st_mode)]:
+            here.rest = iter(sorted(_DirEntry.of(part, names.get(part, part), entries[part]) for part in wanted))
             self._open.append(here)
-        if here.fingerprint is None:
-            return
-        if here.fingerprint.mode == UNFINISHED and not self._borders.specials:  # left by an interrupted `get -r`
-            yield from [Skipped(key, "part")] if key and not entries else []
-            return
         has_unread = any(isinstance(line, Stored) for line in reported)
-        if key and (entries or self._borders.specials or not has_unread):
+        if ITSELF not in selected and not has_unread:
+            return
+        fingerprint, attributes = self._attributes.read(here.path_of(".") if is_top else path, status)
+        if fingerprint.mode == UNFINISHED and not self._borders.specials:  # left by an interrupted `get -r`
+            yield from [Skipped(key, "part")] if key and not entries else []
+        elif key and (entries or self._borders.specials or not has_unread):
             opener, is_metadata = partial(FolderSource, Path(path)), bool(entries or has_unread) and not is_deep(key)
-            job = Job(key, opener, 0, True, here.fingerprint, is_metadata, found_at, here.attributes, path, True)
-            yield named_exactly(job)
+            yield named_exactly(Job(key, opener, 0, True, fingerprint, is_metadata, found_at, attributes, path, True))
 
-    def _listed(self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool) -> list[_DirEntry]:
-        """Return the entries to store of a folder, in order; raise `CapsaError` if it cannot be listed."""
+    def _listed(
+        self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool
+    ) -> tuple[os.stat_result, dict[str, os.stat_result]]:
+        """Return the status of a folder, and those of its entries to store; `CapsaError` if it cannot be listed."""
         with open_folder(here.path, here.rules, plain(here.key[self._start :]), follow=follow) as listing:
             entries, here.rules, status = listing
             if self._known:
@@ -208,42 +225,37 @@ class _Walk:
             if not follow and (tag := find_tag(here.path, entries, self._borders.tags)):
                 reported.append(Skipped(here.key, tag.reason))
                 entries, here.rules = {tag.name: entries[tag.name]}, NO_RULES
-            here.fingerprint, here.attributes = self._attributes.read(
-                here.path_of(".") if follow else here.path, status
-            )
-            return sorted(_distinct(self._chosen(here, entries.values(), reported)))
+            if here.rules.has_patterns:
+                entries = {name: entry for name, entry in entries.items() if not self._is_excluded(here, entry)}
+            return status, self._statuses(here, entries, reported)
 
-    def _chosen(
-        self, here: _Folder, listing: Iterable[os.DirEntry[str]], reported: list[Skipped | Stored]
-    ) -> Iterator[_DirEntry]:
-        """Yield the entries that are neither excluded nor skipped."""
-        for found in listing:
-            is_folder = found.is_dir(follow_symlinks=False)
-            name = part_of(found.name)
-            key = here.key_of(name)
-            is_needed = self._borders.specials and name == IGNORE_FILE  # by a restore, to spare what it excludes
-            if (
-                here.rules.has_patterns
-                and here.rules.exclude(plain(key[self._start :]), is_folder=is_folder)
-                and not is_needed
-            ):
-                continue
+    def _is_excluded(self, here: _Folder, entry: os.DirEntry[str]) -> bool:
+        within = plain(here.key_of(part_of(entry.name))[self._start :])
+        is_needed = self._borders.specials and entry.name == IGNORE_FILE  # by a restore, to spare what it excludes
+        return here.rules.exclude(within, is_folder=entry.is_dir(follow_symlinks=False)) and not is_needed
+
+    def _statuses(
+        self, here: _Folder, entries: Mapping[str, os.DirEntry[str]], reported: list[Skipped | Stored]
+    ) -> dict[str, os.stat_result]:
+        """Return the statuses of those entries that can be read and are not skipped, by their names."""
+        statuses, short = {}, _SURELY_SHORT - len(here.path_of(""))
+        for name, entry in entries.items():
             try:
-                status = found.stat(follow_symlinks=False)
-                if len(path := here.path_of(found.name)) >= _SURELY_SHORT:
-                    os.lstat(path)  # raises if the system takes no path of this length
+                status = entry.stat(follow_symlinks=False)
+                if len(name) >= short:
+                    os.lstat(here.path_of(name))  # raises if the system takes no path of this length
             except FileNotFoundError:
                 continue  # removed meanwhile
             except OSError as error:
                 hint = "Rename it, or exclude it." if error.errno == errno.ENAMETOOLONG else ""
-                failure = from_os_error(error, f"{shown(here.path_of(found.name))} cannot be read", hint)
-                reported.append(Stored(key, error=failure))
+                failure = from_os_error(error, f"{shown(here.path_of(name))} cannot be read", hint)
+                reported.append(Stored(here.key_of(part_of(name)), error=failure))
                 continue
-            if (what := reason_to_skip(found.name, status, self._borders)) is not None:
-                reported.append(Skipped(key, what))
-                continue
-            order = name + SEPARATOR if stat.S_ISDIR(status.st_mode) else name
-            yield _DirEntry(order, found.name, status.st_mode, *self._attributes.read(path, status))
+            if (what := reason_to_skip(name, status, self._borders)) is not None:
+                reported.append(Skipped(here.key_of(part_of(name)), what))
+            else:
+                statuses[name] = status
+        return statuses
 
 
 def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str | None:
@@ -304,15 +316,10 @@ def by_part(names: Iterable[str]) -> dict[str, str]:
     return found
 
 
-def _distinct(entries: Iterable[_DirEntry]) -> Iterable[_DirEntry]:
-    """Return the entries with the parts of keys that `by_part` gives them."""
-    named = {entry.name: entry for entry in entries}
-    if all(name.isascii() for name in named):
-        return named.values()
-    return [
-        named[name]._replace(order=part + SEPARATOR if stat.S_ISDIR(named[name].mode) else part)
-        for part, name in by_part(named).items()
-    ]
+def _are_plain(names: Iterable[str]) -> bool:
+    """Whether each name is its own part of a key, as in most folders."""
+    joined = "".join(names)
+    return joined.isascii() and joined.isprintable()
 
 
 def job_at(path: str, key: str, reader: AttributeReader) -> Job:
@@ -321,7 +328,7 @@ def job_at(path: str, key: str, reader: AttributeReader) -> Job:
     if stat.S_ISDIR(status.st_mode):
         attributes = reader.read(path, status)[1]
         return named_exactly(Job(key, partial(FolderSource, Path(path)), 0, attributes=attributes, path=path))
-    return named_exactly(_job(path, key, _DirEntry("", "", status.st_mode, *reader.read(path, status)), ""))
+    return _job(path, key, status, reader)
 
 
 def named_exactly(job: Job) -> Job:
@@ -337,16 +344,15 @@ def named_exactly(job: Job) -> Job:
     return replace(job, key=short, attributes=with_name(job.attributes, os.fsencode(name)))
 
 
-def _job(path: str, key: str, entry: _DirEntry, place: str) -> Job:
-    fingerprint, attributes = entry.fingerprint, entry.attributes
-    if stat.S_ISLNK(entry.mode):
-        return Job(key, partial(LinkSource, Path(path)), size=0, place=place, attributes=attributes, path=path)
-    opener = (
-        partial(FileSource, path, follow=False) if stat.S_ISREG(entry.mode) else partial(SpecialSource, fingerprint)
-    )
-    return Job(
-        key, opener, size=fingerprint.size, fingerprint=fingerprint, place=place, attributes=attributes, path=path
-    )
+def _job(path: str, key: str, status: os.stat_result, reader: AttributeReader, place: str = "") -> Job:
+    fingerprint, attributes = reader.read(path, status)
+    if stat.S_ISLNK(status.st_mode):
+        job = Job(key, partial(LinkSource, Path(path)), size=0, place=place, attributes=attributes, path=path)
+    else:
+        is_regular = stat.S_ISREG(status.st_mode)
+        opener = partial(FileSource, path, follow=False) if is_regular else partial(SpecialSource, fingerprint)
+        job = Job(key, opener, fingerprint.size, fingerprint=fingerprint, place=place, attributes=attributes, path=path)
+    return named_exactly(job)
 
 
 def _fault(key: str, name: str, start: int) -> UsageError | None:

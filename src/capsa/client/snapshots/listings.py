@@ -6,7 +6,8 @@ leaves the catalog had last time; without that note, all keys are compared.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Final, Protocol, TypeAlias
 
 from blake3 import blake3
@@ -33,6 +34,7 @@ _NAME_SIZE: Final = 8
 
 Shown: TypeAlias = Callable[[KeyView], Sequence[VersionEntry]]
 """Returns the entries of a key that a listing has, in the order of their dots."""
+Versions: TypeAlias = AsyncIterator[list[VersionEntry]]
 
 
 class Notes(Protocol):
@@ -69,9 +71,7 @@ def current_of(view: KeyView) -> Sequence[VersionEntry]:
     return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
 
 
-async def current_in(
-    contents: Contents, folder: str, span: KeyRange, shown: Shown = current_of
-) -> AsyncIterator[list[VersionEntry]]:
+async def current_in(contents: Contents, folder: str, span: KeyRange, shown: Shown = current_of) -> Versions:
     """Yield the versions that are `shown` of a folder's keys in a span, in order.
 
     Each list but the last has more entries than a leaf holds.
@@ -87,6 +87,23 @@ async def current_in(
                 yield found
                 found = []
     yield found
+
+
+async def patched(
+    before: Sequence[VersionEntry], changed: Iterable[KeyRange], current: Callable[[KeyRange], Versions]
+) -> Versions:
+    """Yield the versions of a leaf in lists as `current_in` does, with the `current` ones in the `changed` ranges."""
+    old, found = deque(before), list[VersionEntry]()
+    for keys in changed:
+        while old and (old[0].key < keys.low or old[0].key in keys):
+            if (entry := old.popleft()).key not in keys:
+                found.append(entry)
+        async for some in current(keys):
+            found += some
+            if len(found) >= _VERSIONS_TOGETHER:
+                yield found
+                found = []
+    yield [*found, *old]
 
 
 def note_name(recorder: Recorder, subject: str) -> str:

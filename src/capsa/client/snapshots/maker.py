@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from functools import partial
 from types import MappingProxyType
 from typing import Final
 
@@ -29,6 +30,7 @@ from capsa.client.snapshots.listings import (
     find_changed,
     new_claim_in,
     note_name,
+    patched,
     store_written,
 )
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
@@ -63,6 +65,13 @@ _CLAIMED_TOGETHER: Final = 1024
 _WAITING_MAX: Final = 8192
 _NAMED_MAX: Final = 10
 _NONE_MOVED: Final[Mapping[Identity, VersionEntry]] = MappingProxyType({})
+
+
+class Difference(Struct, frozen=True):
+    """The only `keys` in which a new snapshot may differ from the `snapshot` with this id."""
+
+    snapshot: str
+    keys: KeyRanges
 
 
 class SnapshotService:
@@ -107,12 +116,14 @@ class SnapshotService:
         run: RunRecord | None = None,
         shown: Shown = current_of,
         past: tuple[Contents, int] | None = None,
+        since: Difference | None = None,
     ) -> StoredSnapshot:
         """Make a snapshot of all that lies under a key, of everything if that is empty.
 
         It shows what is stored now or, if an `earlier` one is given, what that shows. That of a `run` over a folder has
         only the versions that are `shown`. One that is shared has no attributes. An imported one shows the contents
-        of its `past`, and is dated by that Unix time.
+        of its `past`, and is dated by that Unix time. If it is known what differs `since` the folder's last snapshot,
+        only those leaves are read and written.
         """
         await self._forgetter.tidy()
         contents: Contents = await self._recorder.contents()
@@ -132,14 +143,17 @@ class SnapshotService:
             past = open_snapshot(self._recorder.link, earlier), earlier.created
         is_catalog = past is None and shown is current_of and name != SHARED
         seen = self._seen(prefix, before.record if before else None) if is_catalog else b""
-        if seen and (await glance_at_summary(self._recorder.link)).suspects_loss:
-            seen = b""  # no leaf is taken over unread
         if past is not None:
             contents, record = past[0], replace(record, created=past[1])
-        changed, now_seen = await find_changed(contents, seen)
+        changed = since.keys if since and before and since.snapshot == before.id else None
+        if is_catalog:
+            in_catalog, now_seen = await find_changed(contents, seen)
+            changed = in_catalog if seen else None
+        if changed and (await glance_at_summary(self._recorder.link)).suspects_loss:
+            changed = None  # no leaf is taken over unread
         begun = await self._files.write(record)
         try:
-            whole = await self._write(record, contents, before, changed if seen else None, shown=shown)
+            whole = await self._write(record, contents, before, changed, shown=shown)
         except (IntegrityError, NotFoundError, UnreachableError) as error:
             if before is None or isinstance(error, LostConnectionError):
                 raise
@@ -154,19 +168,6 @@ class SnapshotService:
         if is_catalog:
             self._notes.write(note_name(self._recorder, prefix), record.batch + now_seen)
         return made
-
-    async def repeat(self, last: StoredSnapshot, run: RunRecord) -> StoredSnapshot | None:
-        """Make a snapshot that shows the same as the `last` one of its folder, and shares all of its claims.
-
-        Returns None, and makes none, unless that is this device's last one, and has all its claims and copies.
-        """
-        await self._forgetter.tidy()
-        found = await self._find_own(await self._recorder.contents())
-        is_released = any(one.record.state is SnapshotState.RELEASED for one in found)
-        if is_released or (old := last.record).lacking or _last_of(found, last.prefix) != last:
-            return None
-        new = replace(self._begin(last.prefix, "", found), listing=old.listing, files=old.files, size=old.size)
-        return await self._files.write(replace(new, state=SnapshotState.WHOLE).made_by(new.device, run))
 
     async def take_out(self, keys: Sequence[KeyRange], snapshots: Sequence[StoredSnapshot]) -> None:
         """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
@@ -232,8 +233,10 @@ class SnapshotService:
             self._recorder, self._claimer, contents, record, known, base, without, shown, moved, compact=compact
         )
         for span, leaf in spans_of(leaves):
-            if leaf is None or changed is None or changed.within(span) or await draft.has_unclaimed(leaf):
-                await draft.write(span, leaf)
+            if leaf is None or changed is None or await draft.has_unclaimed(leaf):
+                await draft.write(leaf, [span])
+            elif changed.within(span):
+                await draft.write(leaf, changed.inside(span))
             else:
                 await draft.keep(leaf)
         return replace(await draft.finish(), state=SnapshotState.WHOLE)
@@ -384,14 +387,15 @@ class _Draft:
         """Write what a leaf has once more."""
         await self._wait(*([leaf.child] if self._ends.reached else await self._contents.drive(versions_on(leaf))))
 
-    async def write(self, span: KeyRange, leaf: Place | None) -> None:
-        """Write what a range of keys holds now, in place of a leaf."""
+    async def write(self, leaf: Place | None, changed: Sequence[KeyRange]) -> None:
+        """Write a leaf again, with what the `changed` ranges of its keys hold now."""
         before = await self._contents.drive(versions_on(leaf)) if leaf is not None else []
         # With the root: after a rewrite of packs, one dot may stand for two places.
         claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
         for entry in before:
             self._count(entry, -1)
-        async for found in current_in(self._contents, self._record.prefix, span, self._shown):
+        current = partial(current_in, self._contents, self._record.prefix, shown=self._shown)
+        async for found in patched(before, changed, current):
             entries = [
                 describe(entry, b"") if self._record.name == SHARED else entry
                 for entry in (map(self._followed, found) if self._moved else found)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence, Set
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.snapshots.listings import Shown, current_in, current_of
@@ -26,9 +26,11 @@ def _age(snapshot: StoredSnapshot) -> tuple[int, ...]:
     return not snapshot.imported, lamport, snapshot.created, 0 if snapshot.imported else files, snapshot.number
 
 
-async def count_changes(before: Contents, now: Contents, folder: str, shown: Shown, *, verbose: bool = False) -> Tally:
-    """Compare what a snapshot showed of a folder with the versions that are `shown` by the next one."""
-    tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder)
+async def count_changes(
+    before: Contents, now: Contents, folder: str, shown: Shown, *, keys: Set[str] | None = None, verbose: bool = False
+) -> Tally:
+    """Compare what a snapshot showed of a folder, or of some `keys`, with the versions `shown` by the next one."""
+    tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder, keys)
     old = await anext(olds, None)
 
     async def pass_old(*, is_gone: bool) -> None:
@@ -44,7 +46,7 @@ async def count_changes(before: Contents, now: Contents, folder: str, shown: Sho
         tally.unshown += len(current_of(view)) - len(entries)
         return entries
 
-    async for new in _in_order(now, folder, counted):
+    async for new in _in_order(now, folder, keys, counted):
         while old is not None and _place(old) < _place(new):
             await pass_old(is_gone=True)
         if old is None or _place(old) != _place(new):
@@ -72,7 +74,13 @@ def _place(version: VersionEntry) -> tuple[str, bool]:
     return version.key, version.is_folder_metadata
 
 
-async def _in_order(contents: Contents, folder: str, shown: Shown = current_of) -> AsyncIterator[VersionEntry]:
-    async for some in current_in(contents, folder, KeyRange(), shown):
+async def _in_order(
+    contents: Contents, folder: str, keys: Set[str] | None, shown: Shown = current_of
+) -> AsyncIterator[VersionEntry]:
+    if keys is None:
+        found = current_in(contents, folder, KeyRange(), shown)
+    else:
+        found = ([entry for view in views for entry in shown(view)] async for views in contents.views_of(keys))
+    async for some in found:
         for version in sorted(some, key=_place):
             yield version

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Container, Iterable
 from itertools import accumulate
 from operator import attrgetter
@@ -132,12 +132,23 @@ class KeyRanges:
         place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
         return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
 
+    def inside(self, span: KeyRange) -> list[KeyRange]:
+        """Return their parts that lie in a range, in order, and joined where they overlap."""
+        first = max(0, bisect_right(self._lows, span.low) - 1)
+        end = len(self._lows) if span.high is None else bisect_left(self._lows, span.high)
+        joined = _joined(self._lows[first:end], self._highs[first:end])
+        return [both for keys in joined if (both := keys.common(span))]
+
     def ranges(self) -> list[KeyRange]:
         """Return them in order, joined where they overlap."""
-        joined: list[KeyRange] = []
-        for low, high in zip(self._lows, self._highs, strict=True):
-            joined.append(KeyRange(joined.pop().low if joined and low in joined[-1] else low, high))
-        return joined
+        return _joined(self._lows, self._highs)
+
+
+def _joined(lows: Iterable[str], highs: Iterable[str | None]) -> list[KeyRange]:
+    joined: list[KeyRange] = []
+    for low, high in zip(lows, highs, strict=True):
+        joined.append(KeyRange(joined.pop().low if joined and low in joined[-1] else low, high))
+    return joined
 
 
 def _later(one: str | None, other: str | None) -> str | None:

@@ -71,13 +71,18 @@ class Selection(Struct, frozen=True):
         above = self.key.count(SEPARATOR)
         parts = tuple(key.split(SEPARATOR)[above:])
         for part in parts:
-            if part in ("", _HERE, _ABOVE) or "\0" in part:
-                raise RefusedError(f"{key} cannot be the path of a file.", "Fetch it alone, with get and -o.")
-            if part.startswith(".") and part.endswith(PART_SUFFIX):
-                raise RefusedError(
-                    f"{key} has a name that capsa uses for unfinished files.", "Fetch it alone, with get and -o."
-                )
+            check_part(part, key)
         return RestorePath(parts[:-1], parts[-1], int(bool(self.key) and key != self.key))
+
+
+def check_part(part: str, key: str) -> None:
+    """Raise `RefusedError` if a part of a key cannot be a file name, or is that of a file being fetched."""
+    if part in ("", _HERE, _ABOVE) or "\0" in part:
+        raise RefusedError(f"{key} cannot be the path of a file.", "Fetch it alone, with get and -o.")
+    if part.startswith(".") and part.endswith(PART_SUFFIX):
+        raise RefusedError(
+            f"{key} has a name that capsa uses for unfinished files.", "Fetch it alone, with get and -o."
+        )
 
 
 def check_link(place: RestorePath, target: str) -> None:

@@ -124,7 +124,7 @@ class Tally(Struct):
         return bool(self.new or self.changed or self.gone or self.touched)
 
     @property
-    def is_upheaval(self) -> bool:
+    def is_mass_change(self) -> bool:
         """Whether so much went or changed that the last snapshot is to be pinned."""
         lost = self.changed + self.gone
         return lost > _UPHEAVAL_FILES and lost * _UPHEAVAL_SHARE > self.files

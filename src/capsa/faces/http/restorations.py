@@ -13,8 +13,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api import AsyncClient
-from capsa.api.backup.choice import describe_flaws, describe_left_out, describe_unasked
-from capsa.api.backup.visits import OnWait
+from capsa.api.restore.choice import describe_flaws, describe_left_out, describe_unasked
+from capsa.api.restore.visits import OnWait
 from capsa.api.results import Restoration
 from capsa.api.snapshots.listing import Snapshot
 from capsa.core.files.filenames import plain

@@ -10,7 +10,6 @@ import tomllib
 import pytest
 
 import capsa
-from capsa.api.backup import run as backup_run
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import note_given
@@ -345,61 +344,3 @@ def test_the_words_of_other_tools_get_a_pointer(tmp_path, word, ours):
 def test_a_pattern_that_matches_nothing_is_named_only_when_it_is_typed(ann):
     assert "matched nothing" in ann.text("backup", "docs", "--daily", "03:00", "--exclude", "*.tmp")
     assert "matched nothing" not in ann.text("backup")
-
-
-@pytest.fixture
-def at_rest(ann, monkeypatch):
-    """Back up `docs` as if it were old; return the list of the runs after that which compared its files."""
-    for module in ("capsa.client.puts.sources", "capsa.api.backup.rest"):
-        monkeypatch.setattr(f"{module}.RACY_NS", 0)
-    monkeypatch.setattr("capsa.api.backup.rest._VALID_SECONDS", 10**12)
-    write(ann.docs, {"build/CACHEDIR.TAG": "Signature: 8a477f597d28d172789f06886806bc55\n", "log": ""})
-    ann.backup("--exclude", "log")
-    runs, put = [], backup_run.put_sources
-    monkeypatch.setattr(backup_run, "put_sources", lambda *given, **more: runs.append(1) or put(*given, **more))
-    return runs
-
-
-@pytest.mark.gate
-def test_a_folder_at_rest_gets_its_snapshot_without_a_look_at_each_file(ann, at_rest):
-    write(ann.docs, {"log": "excluded", "build/new": "in a cache"})
-    for _ in range(2):
-        skipped, summary, made = ann("backup", "docs", "--exclude", "log", "--keep-last", "9").documents
-    assert len(at_rest) == 1  # the rule was new
-    assert (skipped["key"], summary["backup"]["files"], summary["backup"]["unmatched"]) == ("docs/build", 4, [])
-    ann("forget", "--keep-last", "1")
-    ann("bin", "empty", "--yes")
-    assert [one["id"] for one in ann.snapshots()] == [made["snapshot"]["id"]]
-    ann.restore("docs", "-o", "out")
-    assert read("out/docs") == {
-        "a": "a",
-        "b": "b",
-        "sub/c": "c",
-        "build/CACHEDIR.TAG": read("docs/build")["CACHEDIR.TAG"],
-    }
-
-
-def rewritten_in_secret(ann):
-    before = (ann.docs / "sub/c").stat()
-    write(ann.docs, {"sub/c": "C"})
-    os.utime(ann.docs / "sub/c", ns=(before.st_atime_ns, before.st_mtime_ns))
-
-
-@pytest.mark.full
-@pytest.mark.parametrize(
-    "change",
-    [
-        rewritten_in_secret,
-        lambda ann: (ann.docs / "sub").chmod(0o700),
-        lambda ann: (ann.docs / "build/CACHEDIR.TAG").unlink(),
-        lambda ann: ann("rm", "docs/sub/c"),
-        lambda ann: ann("forget", ann.snapshots()[-1]["id"]),
-    ],
-    ids=["content", "permissions", "cache untagged", "removed from the catalog", "snapshot forgotten"],
-)
-def test_any_change_ends_the_rest(ann, at_rest, change):
-    ann.backup("--exclude", "log")
-    assert not at_rest
-    change(ann)
-    ann.backup("--exclude", "log")
-    assert at_rest

@@ -10,7 +10,6 @@ from unittest import mock
 
 import pytest
 
-from capsa.api.backup import run as backup_run
 from capsa.api.files import run_snapshot
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
@@ -123,7 +122,7 @@ def test_keep_rules_go_on_while_a_file_stays_unreadable(ann, monkeypatch):
 def test_a_scheduled_run_waits_a_bounded_time_and_then_reads_all_as_it_is(ann, monkeypatch):
     ann.backup("--daily", "03:00")
     write(ann.docs, {"a": "just written"})
-    monkeypatch.setattr(backup_run, "asyncio", pauses := mock.Mock(sleep=mock.AsyncMock()))
+    monkeypatch.setattr("capsa.api.backup.changes.asyncio", pauses := mock.Mock(sleep=mock.AsyncMock()))
     assert night(ann, quiet_s=3600.0).snapshot
     ann.restore("docs", "-o", "out")
     assert (read("out/docs"), pauses.sleep.call_count) == (read(ann.docs), 3)

@@ -21,12 +21,12 @@ from tests.variants import few
 MIB = 2**20
 KILLED = """
 import os, signal, sys
-from capsa.client.gets import group_commit
+from capsa.client.gets import batch
 from capsa.client.gets import target_file
 from capsa.faces.cli import main
 
 number, bytes_left, batches_left = (int(sys.argv.pop(1)) for _ in range(3))
-write, commit_all = target_file.PartFile.write, group_commit.commit_all
+write, commit_all = target_file.PartFile.write, batch.BatchWriter.commit_all
 
 def killed_write(part, data):
     global bytes_left
@@ -36,14 +36,14 @@ def killed_write(part, data):
         if bytes_left <= 0:
             os.kill(os.getpid(), number)
 
-def killed_commit(tree, items, threads):
+def killed_commit(writer, files):
     global batches_left
     batches_left -= 1
     if batches_left == 0:
         os.kill(os.getpid(), number)
-    return commit_all(tree, items, threads)
+    return commit_all(writer, files)
 
-target_file.PartFile.write, group_commit.commit_all = killed_write, killed_commit
+target_file.PartFile.write, batch.BatchWriter.commit_all = killed_write, killed_commit
 sys.exit(main(sys.argv[1:]))
 """
 

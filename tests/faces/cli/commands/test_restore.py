@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.backup import restore
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.restore import run as restore
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import is_taken, lock_of

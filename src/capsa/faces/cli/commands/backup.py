@@ -12,7 +12,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import asdict
 
-from capsa.api.backup.run import BackupSummary
+from capsa.api.backup.order import BackupSummary
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unattended import check_unattended

@@ -12,12 +12,12 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.backup.choice import describe_flaws, describe_left_out, describe_readable, describe_unasked
-from capsa.api.backup.restore import SAVED, dismiss_restore, restore_folder
-from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary
-from capsa.api.backup.restore_tar import restore_as_tar
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.choice import describe_flaws, describe_left_out, describe_readable, describe_unasked
+from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
+from capsa.api.restore.run import SAVED, dismiss_restore, restore_folder
+from capsa.api.restore.tar import restore_as_tar
 from capsa.api.results import FailedFile
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN

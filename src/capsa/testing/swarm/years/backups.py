@@ -11,13 +11,14 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 
 from msgspec.structs import replace
 
-from capsa.api.backup.restore import dismiss_restore
-from capsa.api.backup.run import BackupOrder, BackupSummary, back_up
+from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.backup.run import back_up
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
+from capsa.api.restore.run import dismiss_restore
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.backups import list_backups, store_settings
 from capsa.api.schedule.folders import BackupArguments, backup

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
-from capsa.api.backup.run import BackupSummary
+from capsa.api.backup.order import BackupSummary
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport

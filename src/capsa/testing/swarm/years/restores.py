@@ -9,9 +9,9 @@ from __future__ import annotations
 import random
 import shutil
 
-from capsa.api.backup.restore import restore_folder
-from capsa.api.backup.restore_plan import RestoreArguments
 from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.plan import RestoreArguments
+from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import look_back
 from capsa.core.health.files import Safety

@@ -16,12 +16,12 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.backup.restore_plan import RestorePlan
 from capsa.api.files.sources import make_sources
 from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.plan import RestorePlan
 from capsa.client.batches import abatched
 from capsa.client.files.disk_paths import part_of, status_of
-from capsa.client.gets.restore import hard_link_identity
+from capsa.client.gets.order import hard_link_identity
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
 from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
@@ -77,9 +77,10 @@ class DiskComparison:
         """By the inode of each unchanged file that has several names, the stored file that it is."""
         self._hidden: list[str] = []
         """The keys of the files whose folders cannot be looked into."""
+        self._missing = HashSet()
+        self._is_absent = False
         self.same = HashSet()
         """The keys of the files that were compared, and have the stored content."""
-        self.missing = HashSet()
         self.different: dict[str, Path] = {}
         """The files and links that are there with other content, or cannot be read, by their keys."""
         self.obstacles = set[str]()
@@ -98,22 +99,22 @@ class DiskComparison:
         """Whether a folder could not be looked into."""
         return bool(self._hidden or self.unlisted)
 
+    def is_missing(self, key: str) -> bool:
+        return self._is_absent or key in self._missing
+
     def is_restored_folder(self, path: str) -> bool:
         return (path, True) in self._wanted
 
     async def run(self, on_enter: Callable[[str], None] = lambda path: None) -> None:
         """List the folder, and read all files that may be the same. `on_enter` is as for `walk`."""
         workers, done, path = self._connection.workers, self._plan.summary, self._plan.path
-        done.files = done.size = done.unchanged = 0
+        done.files, done.size, done.unchanged = self._plan.filter.files, self._plan.filter.size, 0
         status = await workers.run(Lane.SEAL, lambda: status_of(path, follow=False))
-        async for version in self._order.versions(self._contents):
-            done.files, done.size = done.files + (not version.is_folder_metadata), done.size + version.size
-            if status is None:
-                self.missing.add(version.key)
-            else:
-                self._note_wanted(version)
         if status is None:
+            self._is_absent = True
             return
+        async for version in self._order.versions(self._contents):
+            self._note_wanted(version)
         if stat.S_ISDIR(status.st_mode):
             await self._find_extra(str(path), done.key, on_enter)
         elif self.is_restored_folder(str(path)):
@@ -166,7 +167,7 @@ class DiskComparison:
         if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
             self._hidden.append(key)
         if status is None or found.look is Existence.NOTHING:
-            self.missing.add(key)
+            self._missing.add(key)
             return
         existence: Existence | None = found.look if isinstance(found.look, Existence) else None
         if isinstance(found.look, ExistingFile):

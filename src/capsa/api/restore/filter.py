@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.gets.restore import selected
+from capsa.client.gets.order import selected
 from capsa.client.puts.exclusions import NO_RULES, Exclusions, Rules
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
@@ -31,7 +31,8 @@ class RestoreFilter:
         )
         self.name = ascii((self._include, self._exclude)) if self._include or self._exclude else ""
         """Stands for the patterns; empty without any."""
-        self.files = 0
+        self.entries = self.files = self.size = 0
+        """How many entries are wanted; how many of these are not folders with files; and their bytes."""
         self._folders = set[str]()
         """Those on the way to a wanted file: they get their times and permissions, too."""
         self._unwanted_files = HashSet()
@@ -47,11 +48,13 @@ class RestoreFilter:
         self._starts = [*map(_fixed_start, self._patterns[0].patterns_of(folder))]
 
     async def survey(self, contents: Contents) -> None:
-        """Count the wanted `files`."""
-        self.files = 0
+        """Count what is wanted."""
+        self.entries = self.files = self.size = 0
         async for version in selected(contents, Selection(self._key)):
             if not self.name or self.admits(full_key(version), is_folder=version.kind is Kind.FOLDER):
-                self.files += 1
+                self.entries += 1
+                self.files += not version.is_folder_metadata
+                self.size += version.size
                 self._folders.update(folders_of(full_key(version)) if self.name else ())
             elif version.kind is not Kind.FOLDER:
                 self._unwanted_files.add(version.key)

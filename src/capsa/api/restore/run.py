@@ -11,18 +11,6 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from capsa.api.backup.comparison import DiskComparison
-from capsa.api.backup.restore_places import find_key, folder_of
-from capsa.api.backup.restore_plan import RestoreArguments, RestorePlan, RestoreSummary, plan_restore
-from capsa.api.backup.restore_tally import Report, RestoreTally
-from capsa.api.backup.visits import (
-    Choice,
-    HolderVisits,
-    OnPrefetch,
-    OnWait,
-    ignore_prefetch,
-    ignore_waiting,
-)
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import put_sources
@@ -30,6 +18,18 @@ from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import find_place, note_place
 from capsa.api.keywords import check_keywords
+from capsa.api.restore.comparison import DiskComparison
+from capsa.api.restore.places import find_key, folder_of
+from capsa.api.restore.plan import RestoreArguments, RestorePlan, RestoreSummary, plan_restore
+from capsa.api.restore.tally import Report, RestoreTally
+from capsa.api.restore.visits import (
+    Choice,
+    HolderVisits,
+    OnPrefetch,
+    OnWait,
+    ignore_prefetch,
+    ignore_waiting,
+)
 from capsa.api.results import FailedFile, StoredFile
 from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.listing import find_snapshots
@@ -38,8 +38,8 @@ from capsa.api.snapshots.restores import dismiss_unfinished, note_begun, note_fi
 from capsa.client.files.disk_paths import name_of, part_of, status_of
 from capsa.client.gets.attributes import AttributeRules, Outfit
 from capsa.client.gets.opened_folders import OpenedFolders
+from capsa.client.gets.order import Comparison
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
-from capsa.client.gets.restore import Comparison
 from capsa.client.gets.target_tree import TargetTree, is_missing_itself
 from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.jobs import Job, Progress, PutOptions, ignore_progress
@@ -256,7 +256,7 @@ class _Writer:
         async with aclosing(results):
             async for file in results:
                 if isinstance(file, FailedFile):
-                    self.has_work_left |= file.key in found.missing and _may_pass(file.error)
+                    self.has_work_left |= found.is_missing(file.key) and _may_pass(file.error)
                     self._tally.fail(file.key, self._explain(file.key, file.error))
                     continue
                 self._tally.add(file)

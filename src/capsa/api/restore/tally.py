@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Self, TypeAlias
 
-from capsa.api.backup.choice import describe_readable, find_readable
-from capsa.api.backup.restore_plan import RestorePlan
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.choice import describe_readable, find_readable
+from capsa.api.restore.plan import RestorePlan
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.listing import Snapshot
 from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError

@@ -19,7 +19,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.files.blocks import block_ids, unless_unreadable
-from capsa.client.gets.restore import selected
+from capsa.client.gets.order import selected
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.checkpoints import current_at, read_checkpoint
 from capsa.client.snapshots.listings import current_of

@@ -7,11 +7,11 @@ from operator import itemgetter
 from pathlib import Path
 from typing import cast
 
-from capsa.api.backup.restore_plan import ArchiveArguments, RestoreArguments, RestoreSummary, plan_restore
-from capsa.api.backup.restore_tally import Report, RestoreTally
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
+from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary, plan_restore
+from capsa.api.restore.tally import Report, RestoreTally
 from capsa.client.gets.reader import Writable
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.errors import CapsaError, UnreachableError, UsageError

@@ -10,16 +10,16 @@ from typing import TypedDict
 
 from msgspec import Struct
 
-from capsa.api.backup.choice import NAMED_MAX, ChosenBackup, choose_backup, find_unasked
-from capsa.api.backup.restore_filter import RestoreFilter
-from capsa.api.backup.restore_places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
+from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_unasked
+from capsa.api.restore.filter import RestoreFilter
+from capsa.api.restore.places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.point_in_time import When, look_back
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
 from capsa.client.catalog.contents import Contents
-from capsa.client.gets.restore import Order, selected
+from capsa.client.gets.order import Order, selected
 from capsa.client.snapshots.lookup import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_key
@@ -177,11 +177,11 @@ async def plan_restore(
         path, f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
     )
     await _survey(connection, backup, chosen)
-    if not chosen.files and means_snapshot(what, snapshots):
+    if not chosen.entries and means_snapshot(what, snapshots):
         raise NotFoundError(
             f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
         )
-    if not chosen.files:
+    if not chosen.entries:
         is_stored = await anext(selected(backup.contents, Selection(key)), None) is not None
         raise NotFoundError(f"The patterns leave nothing of {key} to restore.") if is_stored else nothing_under(key)
     if options.get("delete") and (
@@ -236,7 +236,7 @@ async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: Rest
         backup.contents = await open_remains(connection.link, backup.snapshot)
         backup.is_truncated = True
         await chosen.survey(backup.contents)
-        if not chosen.files:
+        if not chosen.entries:
             raise
 
 

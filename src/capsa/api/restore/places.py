@@ -13,7 +13,7 @@ from capsa.api.home.places import absolute, doubt_about, find_place, local, with
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import name_of, part_of, status_of
-from capsa.client.gets.restore import selected
+from capsa.client.gets.order import selected
 from capsa.client.puts.walk import shown
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.client.snapshots.series import newest_first

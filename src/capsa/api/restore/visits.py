@@ -15,8 +15,8 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recovery import OWN_FILES
+from capsa.client.gets.order import Wanted, selected
 from capsa.client.gets.prefetch import Prefetcher
-from capsa.client.gets.restore import Wanted, selected
 from capsa.client.gets.spool import Spooled
 from capsa.client.puts.walk import shown
 from capsa.core.catalog.entries import VersionEntry

@@ -1,0 +1,147 @@
+"""The first stage of a backup: find out which files must be compared with the catalog, and which are unchanged."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.backup.scan_cache import CachedScan, ScanCache
+from capsa.api.files.sources import PutSources, is_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
+from capsa.api.results import Copies
+from capsa.client.catalog.additions import FolderState, find_added, read_state
+from capsa.client.copies.counts import each_copies
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.puts.jobs import Job, Stored
+from capsa.client.puts.scanner import CHANGES_MAX, Scan
+from capsa.client.puts.shedder import can_be_shed
+from capsa.core.copies.redundancy import Redundancy
+from capsa.core.files.names import SEPARATOR
+from capsa.core.schedule import FolderRule
+from capsa.runtime import Lane
+
+_QUIET_WAITS_MAX: Final = 3
+"""How often a run waits for its folder to be quiet, before it reads the folder as it is."""
+_CACHED_ENTRIES_MAX: Final = 150_000
+"""Enough for the leaves of about a thousand scattered files, in the catalog and in the last snapshot: 75 MB."""
+
+
+class Unchanged(Struct):
+    """The files that a backup does not look at."""
+
+    files: int = 0
+    size: int = 0
+    remote: int = 0
+    """The bytes of those that have no local copy."""
+    copies: Copies | None = None
+    """The copies of the worst one."""
+
+
+def worst_copies(one: Copies | None, other: Copies) -> Copies:
+    """Return the copies of whichever of two files is less safe."""
+    return min(one or other, other, key=lambda copies: (copies.complete, copies.durable, -copies.offline))
+
+
+class FolderChanges:
+    """The changes of one folder since its last backup. The scan is left in the findings of the sources."""
+
+    def __init__(self, connection: HomeConnection, rule: FolderRule, sources: PutSources) -> None:
+        assert sources.findings is not None
+        self._connection = connection
+        self._rule = rule
+        self.sources = sources
+        self.findings = sources.findings
+        self._cache = ScanCache(connection, rule)
+        self._began = connection.clock.now()
+        self._cached: CachedScan | None = None
+        self._stored_state: FolderState | None = None
+
+    async def scan(self, *, trust_cache: bool, quiet_s: float = 0.0) -> None:
+        """Scan the folder; again after a pause if it changed within `quiet_s`, since a file may be half written."""
+        rule, clock = self._rule, self._connection.clock
+        if rule.stdin_from or self.sources.unfinished or not is_folder(rule.folder):
+            return
+        doubtful = await self._read_cache() if trust_cache and not rule.retain else set()  # retention must be renewed
+        scan = await self._scan_once(doubtful)
+        for _ in range(0 if rule.before else _QUIET_WAITS_MAX):  # what a command has just written is complete
+            if not 0 <= (age := clock.now() - scan.newest_ns / 1e9) < quiet_s:
+                break
+            await asyncio.sleep(quiet_s - age)
+            scan = await self._scan_once(doubtful)
+        self.findings.scan = scan
+        if scan.is_incremental:  # each later stage reads the same leaves
+            self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MAX
+
+    async def _read_cache(self) -> set[str]:
+        """Read the cache, and return the keys that are doubtful by now. It stays unused if these are not known."""
+        if (cached := await self._cache.read()) is None:
+            return set()
+        contents = await self._connection.contents()
+        with unless_unreadable():
+            if (added := await find_added(contents, self._rule.key, cached.catalog, CHANGES_MAX)) is not None:
+                self.findings.catalog = await read_state(contents, self._rule.key)
+                self.findings.snapshot, self._cached = cached.snapshot, cached
+                return cached.doubtful | added
+        return set()
+
+    async def _scan_once(self, doubtful: set[str]) -> Scan:
+        scan = Scan(int(self._connection.clock.now() * 1e9), self._cached.rows if self._cached else None, doubtful)
+        await self._connection.workers.run(Lane.SEAL, scan.run, self.sources.find)
+        return scan
+
+    @property
+    def size(self) -> int | None:
+        """Return the bytes of the files that are to be compared, if the folder was scanned."""
+        if (scan := self.findings.scan) is None or not scan.is_incremental:
+            return scan.size if scan else None
+        return sum(one.size or 0 for one in scan.changes if isinstance(one, Job))
+
+    async def check_unchanged(self, *, local_copy: bool) -> Unchanged:
+        """Sum up the unchanged files. If any lacks copies, or has an unwanted local copy, all files are compared."""
+        connection, rule, scan = self._connection, self._rule, self.findings.scan
+        if scan is None or self._cached is None or not scan.unchanged_files:
+            return Unchanged()
+        unchanged, status = Unchanged(scan.unchanged_files, scan.unchanged_size), await ask_status(connection.link)
+        is_troubled = status.underreplicated or status.away or status.damaged or status.failure or status.joining
+        if local_copy and not (is_troubled or self._cached.has_remote):
+            wanted = Redundancy(connection.facts.copies if rule.copies is None else rule.copies).wanted
+            unchanged.copies = Copies(wanted, wanted)
+            return unchanged
+        contents, home = await connection.contents(), connection.home.node
+        async for one in each_copies(connection.link, contents, rule.key + SEPARATOR, home=home, prove=False):
+            if not scan.is_unchanged(one.version.key):
+                continue
+            stays_here = not (local_copy or one.offloaded) and can_be_shed(Stored.kept(one.version, one))
+            if one.under_replicated or not one.counted or stays_here:
+                scan.compare_all()
+                return Unchanged()
+            unchanged.remote += one.version.size if one.offloaded else 0
+            unchanged.copies = worst_copies(unchanged.copies, Copies(one.durable, one.wanted, one.offline))
+        return unchanged
+
+    async def note_stored(self) -> None:
+        """Note the state of the catalog now that the changes are stored, and before they are listed."""
+        findings, key = self.findings, self._rule.key
+        if (scan := findings.scan) is None:
+            return
+        contents = await self._connection.contents()
+        with unless_unreadable():
+            added = await find_added(contents, key, findings.catalog, 2 * CHANGES_MAX) if scan.is_incremental else set()
+            if added is not None and contents.is_plain:
+                for overtaken in filter(scan.is_unchanged, added):
+                    scan.doubt(overtaken)
+                self._stored_state = await read_state(contents, key)
+
+    async def remember(self, snapshot: str, *, has_remote: bool) -> None:
+        """Write the cache for the next backup; `snapshot` is the id of the one that shows the folder, if any."""
+        if (scan := self.findings.scan) is None or self._stored_state is None:
+            return
+        await self._connection.workers.run(Lane.SEAL, self.findings.doubt_missing)
+        if len(scan.doubtful) <= CHANGES_MAX:
+            compared = self._cached.compared if self._cached and scan.is_incremental else self._began
+            await self._cache.write(
+                CachedScan(compared, scan.rows, scan.doubtful, self._stored_state, snapshot, has_remote)
+            )

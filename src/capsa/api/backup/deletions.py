@@ -1,0 +1,81 @@
+"""Remove from the catalog what was deleted from a folder, but no version before a lasting snapshot shows it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from capsa.api.backup.order import BackupOrder
+from capsa.api.files.after_put import CopiesPendingError, Mirror, find_waiting
+from capsa.api.files.moved_folders import track_folder
+from capsa.api.files.sources import PutSources
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.create import make_snapshot
+from capsa.client.batches import abatched
+from capsa.client.needs.releases import ReleaseGate
+from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.errors import CapsaError
+
+
+class Deletions:
+    """The deletions of one backup."""
+
+    def __init__(self, connection: HomeConnection, order: BackupOrder, sources: PutSources) -> None:
+        self._connection = connection
+        self._sources = sources
+        self._key, limit = order.rule.key, order.rule.mirror
+        self._limit = limit if order.policy.is_limited_by_schedule and limit != ALL_MAY_GO else None
+        self._needs_snapshot = False
+        """Whether a deleted file is missing from every snapshot."""
+        self.has_made_snapshot = False
+        """Whether a snapshot was made for such files."""
+        self.error: CapsaError | None = None
+        """Why deleted files are still in the catalog. The run's own snapshot is right all the same."""
+
+    async def follow(self, *, may_snapshot: bool = True) -> None:
+        """Remove the files that are no longer in the folder."""
+        connection, self.error = self._connection, None
+        predecessors = (await connection.roster()).predecessors(connection.home.node)
+        on_gone, track = self._check_shown if may_snapshot else None, partial(track_folder, connection)
+        try:
+            mirror = Mirror(connection.files(), self._sources, self._limit, predecessors, on_gone, track=track)
+            async for _ in mirror.carry_out(self._snapshot_if_needed):
+                pass
+        except CapsaError as error:
+            self.error = error
+
+    async def retry(self) -> None:
+        """Try again after snapshots were forgotten, if the deletions waited for the copies of snapshots."""
+        if isinstance(self.error, CopiesPendingError):
+            await self.follow(may_snapshot=False)
+
+    async def make_way(self, key: str) -> None:
+        """Ensure that a snapshot shows a file that has become a folder, or a folder that has become a file."""
+        async for views in abatched((await self._connection.contents()).scan_folder(key), LIST_MAX):
+            await self._check_shown([view for view in views if view.current])
+        await self._snapshot_if_needed()
+        needed = await NeededData.open(self._connection.link, await self._connection.contents())
+        gate = ReleaseGate(needed)
+        async for views in abatched(needed.contents.scan_folder(key), LIST_MAX):
+            if waiting := await find_waiting(gate, views):
+                raise CopiesPendingError(len(waiting))
+
+    async def _check_shown(self, views: Sequence[KeyView]) -> None:
+        """Note whether lasting snapshots show the current versions of some keys."""
+        link, contents = self._connection.link, await self._connection.contents()
+        lasting = [one for one in await read_snapshots(link, contents) if not one.interim]
+        needed = await NeededData.open(link, contents, lasting)
+        shown = needed.pages.versions([KeyRange.only(view.key) for view in views])
+        dots = {version.dot async for version, _ in shown if version.claim != UNCLAIMED}
+        self._needs_snapshot |= any(view.versions[0].dot not in dots for view in views)
+
+    async def _snapshot_if_needed(self) -> None:
+        if self._needs_snapshot:
+            self._needs_snapshot, self.has_made_snapshot = False, True
+            await make_snapshot(self._connection, self._key)

@@ -1,0 +1,37 @@
+"""Decide whether a backup has something to repair: content that every holder has lost can only come from the folder."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.count import count_needed
+from capsa.client.copies.replication import glance_at_summary
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.core.copies.grades import Grade
+
+
+class Losses(Struct, frozen=True):
+    """What the node knows of lost data."""
+
+    are_suspected: bool = False
+    """Whether current files, or the folder's last snapshot, may be affected."""
+    are_old: bool = False
+    """Whether only earlier snapshots are damaged, which a run can repair only if it stores their content again."""
+
+
+async def glance_at_losses(connection: HomeConnection) -> Losses:
+    """Return what the node suspects, without finding out what is affected."""
+    return Losses((await glance_at_summary(connection.link)).suspects_loss)
+
+
+async def find_losses(connection: HomeConnection, last: StoredSnapshot | None) -> Losses:
+    """Find out what is affected by the losses that the node suspects; `last` is the folder's last snapshot."""
+    summary = await glance_at_summary(connection.link)
+    if summary.suspects_loss and summary.current is None:
+        await count_needed(connection)
+        summary = await glance_at_summary(connection.link)
+    count = summary.current
+    if count and count.damaged and not count.of(Grade.UNKNOWN, Grade.LOST) and last and last.id not in count.damaged:
+        return Losses(are_old=True)
+    return Losses(summary.suspects_loss)

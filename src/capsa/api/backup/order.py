@@ -1,0 +1,132 @@
+"""What a backup is asked to do, and what it reports. `capsa.api.backup.run` carries it out."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.files.put_run import PutResult
+from capsa.api.results import Copies
+from capsa.api.snapshots.listing import Snapshot
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.schedule import FolderRule
+
+
+class SnapshotRule(Enum):
+    """When a run makes a snapshot."""
+
+    ALWAYS = auto()
+    IF_CHANGED = auto()
+    INTERIM = auto()
+    """Only if a restore could not add the run's files to the last snapshot. Hooks and keep rules do not apply."""
+
+
+class RunPolicy(Struct, frozen=True):
+    """All that manual and scheduled backups do differently."""
+
+    snapshot: SnapshotRule
+    waits_for_each_file: bool = False
+    """Otherwise the run waits once, for a limited time, for the copies of all that it stored."""
+    is_limited_by_schedule: bool = True
+    """Whether the schedule decides if packs may be used, and how many deleted files may leave the catalog."""
+    defers_errors: bool = True
+    """Whether an error after the files are stored is noted in the summary and left to a later run, or else raised."""
+    repairs_old_snapshots: bool = False
+    """Whether damage to earlier snapshots alone is a reason to compare every file."""
+
+
+MANUAL: Final = RunPolicy(
+    SnapshotRule.ALWAYS,
+    waits_for_each_file=True,
+    is_limited_by_schedule=False,
+    defers_errors=False,
+    repairs_old_snapshots=True,
+)
+SCHEDULED: Final = RunPolicy(SnapshotRule.IF_CHANGED)
+WATCHED: Final = RunPolicy(SnapshotRule.INTERIM)
+"""For the runs over a watched folder between its snapshots."""
+
+
+class BackupOrder(Struct, frozen=True):
+    """How a folder is backed up this time."""
+
+    rule: FolderRule
+    policy: RunPolicy = MANUAL
+    quiet_s: float = 0.0
+    """The run first waits a little for so many seconds without a change."""
+    had: int = 0
+    """How many files the folder had at the last run. If it is empty now, it is refused, also without a snapshot."""
+    meant: bool = False
+    """Whether to allow an empty folder or a mass change, without pinning the last snapshot."""
+    dry_run: bool = False
+    reread: bool = False
+    verbose: bool = False
+    report: Callable[[PutResult], None] = lambda result: None
+    """Is called for each file that is compared."""
+    progress: Progress = ignore_progress
+    begin: Callable[[str], None] = lambda key: None
+    """Is called with the key of each file that is read."""
+    on_wait: Callable[[float], None] = lambda seconds: None
+    """As for `run_hook`."""
+    on_waited: Callable[[float], None] = lambda seconds: None
+    """Is told for how long a scheduled run has waited for its copies."""
+
+    @property
+    def is_interim(self) -> bool:
+        return self.policy.snapshot is SnapshotRule.INTERIM
+
+
+class BackupSummary(Struct):
+    """What became of a `folder` that was backed up under `key`, or would in a dry run.
+
+    `new`, `changed` and `gone` count files since the snapshot before. Of its `files`, `stored` ones got a version; so
+    many bytes were `sent`, and so many `remote` bytes are on other computers alone. `failed` files could not be stored,
+    the first by this `failure`; `busy` ones were `changing`. `copies` are those of the worst file, on this computer
+    and some `holders`. Disks in the folder that are `away` keep their files. The snapshot before may be `pinned`, and
+    older ones `forgotten`. `left_undone` says why deleted files stay in the view, or what else failed at the end.
+    """
+
+    key: str
+    folder: str
+    new: int = 0
+    changed: int = 0
+    gone: int = 0
+    files: int = 0
+    stored: int = 0
+    sent: int = 0
+    remote: int = 0
+    failed: int = 0
+    failure: str = ""
+    busy: int = 0
+    copies: Copies | None = None
+    holders: tuple[str, ...] = ()
+    away: tuple[str, ...] = ()
+    unmatched: tuple[str, ...] = ()
+    """The patterns to exclude that matched nothing."""
+    pinned: Snapshot | None = None
+    forgotten: int = 0
+    left_undone: str = ""
+    schedule: str = ""
+    """When the node backs it up from now on, if that was asked for."""
+    snapshot: Snapshot | None = None
+    full: tuple[str, ...] = ()
+    """The computers that have no space for the missing copies."""
+    repaired: bool = False
+    """Whether the run repaired earlier snapshots, or renewed claims."""
+    late: Snapshot | None = None
+    """A backup by the computer that this one replaces, which is later than the one that was restored."""
+    changing: tuple[str, ...] = ()
+    """The files that changed while they were read. They are stored as they were read, which may be inconsistent."""
+    warnings: tuple[str, ...] = ()
+    """What else the owner may not expect: a failed `after`, patterns that cannot match, an unfinished restore."""
+    changes: dict[str, str] = {}
+    """With `verbose`: by key, whether a file is `new`, `changed` or `gone`."""
+
+    @property
+    def exit_code(self) -> int:
+        """Return 0 if all is stored with all copies, 4 if copies are still to come, else 1."""
+        is_short = (self.copies and not self.copies.complete) or (self.snapshot and self.snapshot.lacking)
+        return 1 if self.failed else 4 if is_short else 0

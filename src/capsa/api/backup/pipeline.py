@@ -1,0 +1,151 @@
+"""One pass of a backup: scan → changes → encode batch → claim → commit → patch listing.
+
+Each step leaves what the next run needs, if the process dies: a snapshot is pinned before the one that replaces it is
+made, and no version leaves the catalog before a snapshot shows it, with as many copies as it has.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.backup.changes import FolderChanges
+from capsa.api.backup.deletions import Deletions
+from capsa.api.backup.losses import Losses, find_losses, glance_at_losses
+from capsa.api.backup.order import BackupOrder, BackupSummary, SnapshotRule
+from capsa.api.backup.storing import store_changes
+from capsa.api.backup.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
+from capsa.api.copies.reconciliation import renew_claims
+from capsa.api.copies.wait import wait_for_copies
+from capsa.api.files.run_snapshot import RunSnapshot
+from capsa.api.files.sources import PutSources
+from capsa.api.home.adjustments import paused_until
+from capsa.api.home.connection import HomeConnection
+from capsa.core.snapshots.runs import Tally
+from capsa.errors import CapsaError
+from capsa.runtime import loop_time
+
+DAMAGED: Final = "The snapshot is damaged: no computer has a part of it. Back up again, then run 'capsa verify'."
+_COPIES_S: Final = 120.0
+"""How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
+_WAITING_SHARE: Final = 10
+"""At most one part in so many of the time between two runs is spent on that."""
+
+
+async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: PutSources) -> BackupSummary:
+    """Store what has changed in a folder, make its snapshot, and forget old ones."""
+    rule, policy, deletions = order.rule, order.policy, Deletions(connection, order, sources)
+    snapshot = await RunSnapshot.open(connection, sources, rule.folder, interim=order.is_interim, meant=order.meant)
+    is_brief = order.is_interim or order.dry_run
+    losses = await (glance_at_losses(connection) if is_brief else find_losses(connection, snapshot.before))
+
+    # Scan the folder, and find its changes.
+    changes = FolderChanges(connection, rule, sources)
+    compares_all = order.reread or losses.are_suspected or (losses.are_old and policy.repairs_old_snapshots)
+    await changes.scan(trust_cache=not compares_all, quiet_s=0.0 if order.is_interim else order.quiet_s)
+    await snapshot.check_not_emptied()
+    if rule.watch and not order.dry_run:
+        await snapshot.checkpoint()
+
+    # Encode, claim and commit them.
+    summary = await store_changes(connection, order, changes, deletions.make_way)
+
+    # Patch the listing of the last snapshot.
+    ending = _Ending(connection, order, changes, snapshot, deletions, summary, losses)
+    if order.is_interim:
+        await ending.note_checkpoint()
+        return summary
+    try:
+        tally = await ending.compare()
+        if not order.dry_run:
+            await ending.make_snapshot(tally)
+            await ending.clean_up()
+    except CapsaError as error:
+        if not policy.defers_errors:
+            raise
+        summary.left_undone = error.message
+    return summary
+
+
+class _Ending(Struct):
+    """The steps of a backup after its files are stored. They complete the `summary`."""
+
+    connection: HomeConnection
+    order: BackupOrder
+    changes: FolderChanges
+    snapshot: RunSnapshot
+    deletions: Deletions
+    summary: BackupSummary
+    losses: Losses
+
+    async def note_checkpoint(self) -> None:
+        """Have a restore add this run's files to the last snapshot; make an interim one if that would be wrong."""
+        snapshot = self.snapshot
+        if snapshot.before and snapshot.is_needed_at_once(await snapshot.compare()):
+            await forget_replaced(self.connection, snapshot.interims, await snapshot.make(owns=True))
+        else:
+            await snapshot.checkpoint()
+
+    async def compare(self) -> Tally:
+        """Count how the folder differs from its last snapshot."""
+        summary, snapshot = self.summary, self.snapshot
+        await self.changes.note_stored()
+        tally = await snapshot.compare(verbose=self.order.verbose)
+        summary.new, summary.changed = summary.new + tally.new, summary.changed + tally.changed  # a dry run has counted
+        summary.gone, summary.away, summary.changes = tally.gone, tuple(snapshot.away), tally.changes or {}
+        if failed := snapshot.record(owns=True).failed:
+            summary.failed = max(summary.failed, failed)
+            summary.failure = summary.failure or "A disk in it came or went meanwhile."
+        return tally
+
+    async def make_snapshot(self, tally: Tally) -> None:
+        """Make the snapshot, unless the policy lets the last one stand."""
+        order, summary, snapshot = self.order, self.summary, self.snapshot
+        await snapshot.check_not_emptied()  # the folder may have been deleted while it was read
+        if not order.policy.waits_for_each_file and (tally.differs or summary.stored):
+            await self._wait_for_copies()
+        if tally.is_mass_change and not order.meant:
+            summary.pinned = await snapshot.pin_before()
+        await self._repair()  # first, since the new snapshot builds on the last one
+        if order.rule.mirror and tally.unshown and not self.changes.sources.unfinished:
+            await self.deletions.follow()
+            self._note_deletions()
+        is_forced = order.policy.snapshot is SnapshotRule.ALWAYS or self.deletions.has_made_snapshot
+        if is_forced or (self.losses.are_suspected and summary.stored) or not snapshot.is_as_before(tally):
+            summary.snapshot = await snapshot.make(owns=True)
+            if summary.snapshot.damaged and not summary.failed:
+                summary.failed, summary.failure = 1, DAMAGED
+
+    async def clean_up(self) -> None:
+        """Write the scan's cache, apply the keep rules, and collect garbage."""
+        connection, rule, summary = self.connection, self.order.rule, self.summary
+        if self.deletions.error is None:
+            last = summary.snapshot or (None if summary.stored else self.snapshot.before)
+            await self.changes.remember(last.id if last else "", has_remote=summary.remote > 0)
+        summary.late = await find_late_backup(connection, rule.key)
+        if summary.snapshot:
+            await forget_replaced(connection, self.snapshot.interims, summary.snapshot)
+            summary.forgotten = await apply_retention(connection, rule)
+        if summary.forgotten:
+            await self.deletions.retry()
+            self._note_deletions()
+        await collect_garbage(connection, after_repair=self.losses.are_suspected or summary.repaired)
+
+    async def _wait_for_copies(self) -> None:
+        if not await paused_until(self.connection):
+            began, seconds = loop_time(), min(_COPIES_S, self.order.rule.every / _WAITING_SHARE)
+            await wait_for_copies(self.connection, (), seconds, unless_full=True)
+            self.order.on_waited(loop_time() - began)
+
+    async def _repair(self) -> None:
+        """Have damaged snapshots claim the content that was stored again."""
+        has_stored = self.summary.stored > 0
+        if has_stored and self.losses == Losses():  # storing may have revealed a loss
+            self.losses = await glance_at_losses(self.connection)
+        may_repair_old = has_stored or self.order.policy.repairs_old_snapshots
+        if self.losses.are_suspected or (self.losses.are_old and may_repair_old):
+            self.summary.repaired = await renew_claims(self.connection) > 0
+
+    def _note_deletions(self) -> None:
+        self.summary.left_undone = self.deletions.error.message if self.deletions.error else ""

@@ -1,0 +1,81 @@
+"""What the last backup of a folder knew of it, so that the next one compares only the files that changed since.
+
+The cache is encrypted, and may be deleted at any time: a backup without it compares every file with the catalog. So
+does one backup each week, and every backup after a change of the settings that the cache depends on.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from blake3 import blake3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESSIV
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.catalog.additions import FolderState
+from capsa.client.puts.mounts import Mounts
+from capsa.client.puts.scanner import Rows
+from capsa.core.keys import Label, derive
+from capsa.core.schedule import FolderRule
+from capsa.runtime import Lane
+
+VALID_SECONDS: Final = 7 * 86400
+_TAG_SIZE: Final = 16
+
+
+class CachedScan(Struct, frozen=True, array_like=True):
+    """A folder as a backup left it."""
+
+    compared: float
+    """The Unix time at which a backup last compared every file."""
+    rows: Rows
+    doubtful: set[str]
+    """The keys for which the rows prove nothing."""
+    catalog: FolderState
+    """The state of the catalog in which all other files have their current versions."""
+    snapshot: str
+    """The id of a snapshot that shows these versions; empty if there is none."""
+    has_remote: bool
+    """Whether any of them has no local copy."""
+
+
+class ScanCache:
+    """The cache of one folder. Only the holder of the folder's lock may write it."""
+
+    def __init__(self, connection: HomeConnection, rule: FolderRule) -> None:
+        self._connection = connection
+        self._key = rule.key
+        self._notes = HomeNotes(connection.home.root)
+        secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"scan of {rule.key}".encode())
+        self._name, self._cipher = f"scan-{blake3(secret).hexdigest(16)}", AESSIV(secret)
+        mounts = Mounts(rule.folder)
+        copies = connection.facts.copies if rule.copies is None else rule.copies
+        self._settings = [ascii((mounts.top, sorted(mounts.disks.items()), copies, rule.mirror is None)).encode()]
+
+    async def read(self) -> CachedScan | None:
+        """Return the cached scan; None if it is missing, damaged or outdated."""
+        connection = self._connection
+        sealed = await connection.workers.run(Lane.SEAL, self._notes.read, self._name)
+        # A node that has lost its journal has also lost the origins of the files, which a mirror needs.
+        if sealed and await connection.files().journal.recall_folder(self._key, sealed[:_TAG_SIZE]):
+            with suppress(InvalidTag, msgspec.DecodeError):
+                cached = await connection.workers.run(Lane.SEAL, self._open, sealed)
+                return cached if 0 <= connection.clock.now() - cached.compared < VALID_SECONDS else None
+        return None
+
+    async def write(self, cached: CachedScan) -> None:
+        """Replace the cached scan, if the disk has space for it."""
+        tag = await self._connection.workers.run(Lane.SEAL, self._seal, cached)
+        await self._connection.files().journal.remember_folder(self._key, tag)
+
+    def _open(self, sealed: bytes) -> CachedScan:
+        return msgspec.msgpack.decode(self._cipher.decrypt(sealed, self._settings), type=CachedScan)
+
+    def _seal(self, cached: CachedScan) -> bytes:
+        self._notes.write(self._name, sealed := self._cipher.encrypt(msgspec.msgpack.encode(cached), self._settings))
+        return sealed[:_TAG_SIZE]

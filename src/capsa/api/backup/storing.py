@@ -1,0 +1,87 @@
+"""The middle stages of a backup: encode, claim and commit the changed files, and count the results."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from capsa.api.backup.changes import FolderChanges, worst_copies
+from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.files.put import make_put_options, put_sources
+from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, StoredDetails
+from capsa.api.files.sources import is_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import note_place
+from capsa.api.results import FailedFile, RemovedFile
+from capsa.client.puts.jobs import PutOptions
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError
+
+
+async def store_changes(
+    connection: HomeConnection, order: BackupOrder, changes: FolderChanges, before_removal: BeforeRemoval
+) -> BackupSummary:
+    """Store the changes of a folder; a file that fails does not stop the others.
+
+    Raises the first error if the disk is full, if the source is a single file, or if a scheduled run stored no file.
+    """
+    rule, sources, errors = order.rule, changes.sources, list[CapsaError]()
+    options = await _options_for(connection, order, changes)
+    unchanged = await changes.check_unchanged(local_copy=options.local_copy)
+    summary = BackupSummary(rule.key, rule.folder, files=unchanged.files, remote=unchanged.remote)
+    summary.copies = None if order.dry_run else unchanged.copies
+    order.progress(unchanged.size)
+    is_single = bool(rule.stdin_from) or not is_folder(rule.folder)
+    async for result in put_sources(
+        connection,
+        sources,
+        options,
+        dry_run=order.dry_run,
+        progress=order.progress,
+        begin=order.begin,
+        before_removal=before_removal,
+    ):
+        if not isinstance(result, FailedFile):
+            _count(summary, result)
+        elif is_single:
+            raise result.error
+        elif isinstance(result.error, NotFoundError):  # it was deleted meanwhile
+            continue
+        else:
+            summary.failed += 1
+            errors = [result.error] if isinstance(result.error, NoSpaceError) else errors or [result.error]
+        order.report(result)
+    summary.changing = tuple(sorted(changes.findings.changing))
+    summary.busy, summary.failure = len(summary.changing), errors[0].message if errors else ""
+    if errors and (isinstance(errors[0], NoSpaceError) or (order.policy.defers_errors and not summary.files)):
+        raise errors[0]
+    if not order.dry_run and not rule.stdin_from:
+        note_place(connection.home.root, rule.folder, rule.key)
+    return summary
+
+
+async def _options_for(connection: HomeConnection, order: BackupOrder, changes: FolderChanges) -> PutOptions:
+    rule, unnoted = order.rule, replace(changes.sources, findings=None)
+    return replace(
+        make_put_options(connection.clock.now(), {"retain": rule.retain or None, "new_version": True}),
+        copies=rule.copies,
+        wait=order.policy.waits_for_each_file,
+        reread=order.reread,
+        local_copy=order.dry_run or await wants_local_copy(connection, unnoted, rule.local_copy, changes.size),
+        movable=rule.movable or not order.policy.is_limited_by_schedule,
+    )
+
+
+def _count(summary: BackupSummary, result: PutResult) -> None:
+    if isinstance(result, StoredDetails):
+        summary.files += 1
+        summary.stored += not result.unchanged
+        summary.sent += result.new_bytes
+        summary.remote += 0 if result.local else result.size
+        summary.copies = worst_copies(summary.copies, result.copies)
+    elif isinstance(result, PlannedFile):
+        summary.files += 1
+        summary.sent += result.size * (result.what != "unchanged")
+        summary.new += result.what == "new"
+        summary.changed += result.what == "changed"
+    elif isinstance(result, RemovedFile):
+        summary.stored += 1

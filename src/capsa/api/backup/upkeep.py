@@ -1,0 +1,56 @@
+"""What follows a backup: apply the keep rules, release what is no longer needed, and compact.
+
+The backup is complete without any of it. So errors are ignored, and the next backup tries again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from capsa.api.copies.compaction import compact_if_due
+from capsa.api.copies.reconciliation import reconcile_if_due, release_claims
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.count import count_needed
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.late import find_late_backups
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.core.schedule import FolderRule
+from capsa.core.snapshots.rules import KeepRules
+from capsa.errors import CapsaError
+
+
+async def find_late_backup(connection: HomeConnection, key: str) -> Snapshot | None:
+    """Return what `BackupSummary.late` describes."""
+    with suppress(CapsaError):
+        late = await find_late_backups(connection, await find_snapshots(connection))
+        return next((Snapshot.of(one) for one in late if one.prefix == key), None)
+    return None
+
+
+async def forget_replaced(connection: HomeConnection, old: Iterable[Snapshot | StoredSnapshot], new: Snapshot) -> None:
+    """Forget the snapshots that a new one replaces, except those that every keep rule would spare."""
+    if ids := [one.id for one in old]:
+        with suppress(CapsaError):
+            await forget_snapshots(connection, SnapshotChoice([*ids, new.id]), KeepRules(last=1), with_versions=False)
+
+
+async def apply_retention(connection: HomeConnection, rule: FolderRule) -> int:
+    """Forget this computer's snapshots of a folder by its keep rules; return how many."""
+    if rule.forget:
+        with suppress(CapsaError):
+            choice = SnapshotChoice(folder=(rule.key,), own=True)
+            return len((await forget_snapshots(connection, choice, rule.forget)).forgotten)
+    return 0
+
+
+async def collect_garbage(connection: HomeConnection, *, after_repair: bool) -> None:
+    """Reconcile and compact if that is due; `after_repair`, also release the lost versions that were replaced."""
+    with suppress(CapsaError):
+        if after_repair:
+            await release_claims(connection)
+            await count_needed(connection)
+        await reconcile_if_due(connection)
+    with suppress(CapsaError):
+        await compact_if_due(connection)

@@ -1,0 +1,90 @@
+"""Find the keys of a folder under which the catalog has changed, without reading the rest of it.
+
+Entries are only ever added to a device's tree. So the new ones are on leaves that the tree did not have before, and
+their number is known beforehand, which proves that all were found.
+"""
+
+from __future__ import annotations
+
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from capsa.client.catalog.current import CurrentContents
+from capsa.core.catalog.entries import Dot
+from capsa.core.catalog.pages import PageRef, Place, fetch
+from capsa.core.catalog.scan import KeyRange, count_entries
+from capsa.core.files.names import lies_in
+from capsa.core.snapshots.listing import pages_of
+
+_NAME_SIZE: Final = 8
+"""Bytes of a leaf's id that are remembered."""
+
+
+class TreeState(Struct, frozen=True, array_like=True):
+    """What one device's tree had of a folder at one time."""
+
+    sequence: int
+    """The number of the device's head."""
+    entries: int
+    leaves: frozenset[bytes]
+    """The beginnings of the ids of the leaves."""
+
+
+FolderState: TypeAlias = dict[bytes, TreeState]
+"""By device."""
+
+
+async def read_state(contents: CurrentContents, folder: str) -> FolderState:
+    """Return the state of a folder in the catalog. Only inner pages and the leaves at the folder's ends are read."""
+    return {
+        device: TreeState(
+            contents.newest[device].sequence,
+            await _count(contents, root, folder),
+            frozenset(map(_name, await _leaves(contents, root, folder))),
+        )
+        for device, root in contents.roots.items()
+    }
+
+
+async def find_added(contents: CurrentContents, folder: str, since: FolderState, limit: int) -> set[str] | None:
+    """Return the keys in a folder that got entries `since` an earlier state.
+
+    Returns None if there are more than `limit`, or if they cannot be told, as after a fork or while pages are missing.
+    """
+    if not contents.is_plain or any(tree.entries and device not in contents.roots for device, tree in since.items()):
+        return None
+    keys = set[str]()
+    for device, root in contents.roots.items():
+        before = since.get(device, TreeState(-1, 0, frozenset()))
+        if contents.newest[device].sequence < before.sequence:
+            return None
+        missing = await _count(contents, root, folder) - before.entries
+        for leaf in await _leaves(contents, root, folder) if missing else ():
+            for entry in () if _name(leaf) in before.leaves else (await contents.drive(fetch(leaf))).items:
+                if entry.dot.device == device and entry.dot.sequence > before.sequence and lies_in(entry.key, folder):
+                    keys.add(entry.key)
+                    missing -= 1
+            if len(keys) > limit:
+                return None
+        if missing:
+            return None
+    return keys
+
+
+def is_later(dot: Dot, state: FolderState) -> bool:
+    """Whether an entry was written after a state was read."""
+    return dot.device in state and dot.sequence > state[dot.device].sequence
+
+
+async def _count(contents: CurrentContents, root: PageRef | None, folder: str) -> int:
+    return sum([await contents.drive(count_entries(root, keys)) for keys in KeyRange.of_folder(folder)])
+
+
+async def _leaves(contents: CurrentContents, root: PageRef | None, folder: str) -> list[Place]:
+    keys = KeyRange(folder, KeyRange.of_folder(folder)[-1].high)
+    return [*filter(keys.may_reach, (await contents.drive(pages_of(root)))[0])]
+
+
+def _name(leaf: Place) -> bytes:
+    return leaf.child.page.id[:_NAME_SIZE]

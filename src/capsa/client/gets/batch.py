@@ -1,0 +1,284 @@
+"""The work of a restore on the disk, for many files in one job: look, decrypt, write, sync and name. Synchronous."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from itertools import chain
+from pathlib import Path
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.client.files.disk_paths import name_of
+from capsa.client.gets.attributes import Outfit
+from capsa.client.gets.order import Order
+from capsa.client.gets.reader import check_digest, check_root
+from capsa.client.gets.target_file import OpenTarget, PartFile, UnnamedFile, may_be_unnamed, part_name
+from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.chunks import open_packed_chunk, open_root
+from capsa.core.files.long_keys import is_deep
+from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
+from capsa.core.files.restore_paths import RestorePath, check_link
+from capsa.core.ids import BlockId
+from capsa.errors import CapsaError, IntegrityError, RefusedError
+
+HARD_LINK: Final = "hard link"
+_SYNCS_AT_ONCE: Final = 4
+"""Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""
+_DESCRIPTORS_SHARE: Final = 8
+"""One file is synced at a time for every so many descriptors that the process may open. Each takes two."""
+
+
+class RestoredName(Struct, frozen=True):
+    """One name of a restored file, and the attributes that the file lacks under all its names."""
+
+    place: RestorePath
+    lacking: Sequence[str]
+
+
+class PendingFile(Struct):
+    """A file, link or folder on its way to the disk. Each step fills in more of it, or sets its `error`."""
+
+    version: VersionEntry
+    place: RestorePath
+    path: Path
+    outfit: Outfit
+    first: RestoredName | None = None
+    """The restored file of which it is to become a hard link."""
+    there: Look = Existence.NOTHING
+    root: Root | None = None
+    pieces: dict[PieceRef, tuple[bytes, bytes] | None] = {}
+    """The encrypted chunks of a packed file that is written in one go, once they are cut out of their packs."""
+    content: Sequence[bytes] = ()
+    part: PartFile | None = None
+    """The part file into which any other large file is streamed."""
+    is_new: bool = False
+    error: CapsaError | None = None
+
+
+class BatchWriter:
+    """Writes the files of one restore. Each method is one job on the disk lane, and skips files that have failed."""
+
+    def __init__(self, order: Order, shape: Shape) -> None:
+        self._order = order
+        self._shape = shape
+        self._threads = ThreadPoolExecutor(_SYNCS_AT_ONCE)
+        self._synced_together = max(1, os.sysconf("SC_OPEN_MAX") // _DESCRIPTORS_SHARE)
+        self.tree = TargetTree(order.target)
+
+    def needs_root(self, file: PendingFile) -> bool:
+        """Whether a file's root page must be read: it has the content and, without attributes, the permissions."""
+        return file.there is not Existence.SAME or (self._order.renews and file.outfit.attributes is None)
+
+    def look_all(self, files: Sequence[PendingFile]) -> None:
+        """Find out what is in the places of the files. Long files are left for the caller to compare."""
+        _for_each(files, self._look)
+
+    def open_all(self, files: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
+        """Decrypt the root pages in these blocks, make hard links, and prepare the other files for their content."""
+        _for_each(files, lambda file: self._open(file, blocks))
+
+    def commit_all(self, files: Sequence[PendingFile]) -> None:
+        """Write the files, and give them their names, durably."""
+        _for_each(files, _decrypt)
+        for some in batched(files, self._synced_together):
+            self._commit(some)
+
+    def close_all(self, files: Sequence[PendingFile]) -> None:
+        """Close what is still open of some files. Their part files stay for a repeat."""
+        for file in files:
+            if isinstance(file.there, ExistingFile):
+                file.there.close()
+            if file.part is not None:
+                file.part.close()
+
+    def begin_folders(self, folders: Iterable[VersionEntry]) -> None:
+        """Make folders before their first files, so that these are private from the start."""
+        for folder in folders:
+            with suppress(CapsaError):  # its files will report the same error, and so will its finishing
+                self.tree.begin_folder(self._order.place(folder), adopt=bool(self._order.name))
+
+    def finish_folders(self, folders: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
+        """Set the times and permissions of folders; `blocks` have the root pages of those without attributes."""
+
+        def finish(folder: PendingFile) -> None:
+            if folder.outfit.attributes is None:
+                folder.outfit.mode = open_root(folder.version.cap, blocks[folder.version.root], self._shape).mode
+            renews = self._order.renews or bool(self._order.name) or is_deep(folder.version.key)
+            self.tree.finish_folder(folder.place, folder.outfit, overwrite=renews)
+
+        _for_each(folders, finish)
+        for folder in folders:
+            if isinstance(folder.error, IntegrityError):  # no repeat would finish it, and puts would skip it for ever
+                self.tree.leave_private(folder.place)
+
+    def close(self) -> None:
+        self._threads.shutdown()
+        self.tree.close()
+
+    def _look(self, file: PendingFile) -> None:
+        version, compared = file.version, self._order.compared
+        if version.kind is Kind.FILE and not _is_special(file) and not self.tree.is_new(file.place):
+            same_before = compared.since_ns if compared and version.key in compared.same else 0
+            overwrite = self._order.may_replace(version.key)
+            file.there = look(self.tree, file.place, version, overwrite=overwrite, same_before=same_before)
+
+    def _open(self, file: PendingFile, blocks: Mapping[BlockId, memoryview]) -> None:
+        version = file.version
+        if self.needs_root(file):
+            check_root(opened := open_root(version.cap, blocks[version.root], self._shape), version)
+            file.root, file.outfit.mode = opened, opened.mode
+            if version.kind is Kind.LINK and not self._order.all_links:
+                check_link(file.place, file.root.link_target)
+        if file.first is not None:
+            self._make_hard_link(file, file.first)
+        if file.first or file.there is Existence.SAME or not (root := file.root) or not root.entries:
+            return
+        if isinstance(root, PackedRoot) and not root.height and root.size <= self._shape.pack_size:
+            file.pieces = dict.fromkeys(root.entries)
+        else:
+            folder = self.tree.open(file.place.folders, make=True)
+            file.part = PartFile(file.path, version.root, overwrite=file.there is Existence.OTHER, folder=folder)
+            file.part.sparse = file.outfit.is_sparse
+
+    def _make_hard_link(self, file: PendingFile, first: RestoredName) -> None:
+        """Give a restored file a further name. If that cannot be, the file is written as one of its own."""
+        order, is_same = self._order, file.there is Existence.SAME
+        overwrite = order.renews if is_same else order.may_replace(file.version.key)
+        spare = part_name(file.place.name, file.version.root)
+        is_new = self.tree.make_hard_link(first.place, file.place, spare, overwrite=overwrite, renew=order.renews)
+        if is_new is None:
+            file.first = None
+            file.outfit.lacking.append(HARD_LINK)
+        else:
+            file.is_new = is_new and not is_same
+            file.outfit.lacking += first.lacking
+
+    def _commit(self, files: Sequence[PendingFile]) -> None:
+        written: list[tuple[PendingFile, OpenTarget]] = []
+
+        def make(file: PendingFile) -> None:
+            if file.first is None and not self._make_without_content(file):
+                written.append((file, self._write(file)))
+
+        _for_each(files, make)
+        for (file, target), failure in zip(
+            written, finish_all([one for _, one in written], self._threads), strict=True
+        ):
+            file.is_new, file.error = True, failure
+            target.close()
+            if isinstance(failure, RefusedError):  # a name that differs only in case has a better explanation
+                file.error = _failure(partial(self.tree.find, file.place)) or failure
+        if (failure := _failure(self.tree.sync)) is not None:
+            for file in files:
+                file.error = file.error or failure
+
+    def _make_without_content(self, file: PendingFile) -> bool:
+        """Renew a file that is there, or make a link, a folder or a special file; return False for any other file."""
+        tree, order, place, outfit = self.tree, self._order, file.place, file.outfit
+        if file.root is None or file.there is Existence.SAME:
+            tree.drop_twin(place, part_name(place.name, file.version.root))
+            tree.dress(place, outfit, permissions=order.renews)
+            tree.touch(place)
+        elif file.version.kind is Kind.LINK:
+            target = name_of(file.root.link_target)
+            file.is_new = tree.make_link(place, target, outfit, overwrite=order.may_replace(file.version.key))
+        elif file.version.kind is Kind.FOLDER:
+            file.is_new = tree.make_folder(place, outfit, overwrite=order.renews)
+        elif _is_special(file):
+            file.is_new = tree.make_special(place, outfit, overwrite=order.may_replace(file.version.key))
+        else:
+            return False
+        return True
+
+    def _write(self, file: PendingFile) -> OpenTarget:
+        """Return the open file with its content, time and permissions."""
+        target = file.part or self._create(file)
+        try:
+            target.sparse = file.outfit.is_sparse
+            for chunk in file.content:
+                target.write(chunk)
+            target.dress(file.outfit)
+        except BaseException:
+            target.close()
+            raise
+        return target
+
+    def _create(self, file: PendingFile) -> OpenTarget:
+        folder, overwrite = self.tree.open(file.place.folders, make=True), file.there is Existence.OTHER
+        if not (overwrite or self._has_part_file(file, folder)) and may_be_unnamed(folder):
+            return UnnamedFile(file.path, folder)
+        part = PartFile(file.path, file.version.root, overwrite=overwrite, folder=folder)
+        part.truncate(0)
+        return part
+
+    def _has_part_file(self, file: PendingFile, folder: int) -> bool:
+        """Whether an earlier restore has left one."""
+        if self.tree.is_new(file.place):
+            return False
+        return os.access(part_name(file.place.name, file.version.root), os.F_OK, dir_fd=folder, follow_symlinks=False)
+
+
+def _for_each(files: Iterable[PendingFile], step: Callable[[PendingFile], None]) -> None:
+    """Take a step for each file that has not failed; an error fails only that file."""
+    for file in files:
+        if file.error is None:
+            try:
+                step(file)
+            except CapsaError as error:
+                file.error = error
+
+
+def _is_special(file: PendingFile) -> bool:
+    return not file.version.size and file.outfit.attributes is not None and bool(file.outfit.attributes.special)
+
+
+def _decrypt(file: PendingFile) -> None:
+    """Fill in the checked content of a file that has it in its root page, or in its `pieces`."""
+    if isinstance(file.root, PackedRoot) and file.pieces:
+        plain = {entry: open_packed_chunk(entry, *piece) for entry, piece in file.pieces.items() if piece}
+        file.content, digest = [plain[entry] for entry in file.root.entries], blake3()
+        for chunk in file.content:
+            digest.update(chunk)
+        check_digest(file.root, digest)
+    elif file.root is not None and file.root.inline:
+        file.content = [file.root.inline]
+
+
+def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaError | None]:
+    """Make files with their times durable under their names, and close them; return None or the error for each.
+
+    Many cost little more than one: the bytes of all are synced at once, and each folder once.
+    """
+    for file in files:
+        file.start_writing()
+    # In parallel: each sync flushes the disk's cache, and one flush serves all that wait for it.
+    shares = batched(files, -(-len(files) // _SYNCS_AT_ONCE))
+    outcomes = list(chain.from_iterable(threads.map(lambda some: [_failure(one.sync) for one in some], shares)))
+    folders: dict[tuple[int, int], CapsaError | None] = {}
+    for index, file in enumerate(files):
+        if outcomes[index] is None:
+            outcomes[index] = _failure(file.take_name)
+    for index, file in enumerate(files):
+        if outcomes[index] is None:
+            folder = file.folder_identity
+            if folder not in folders:
+                folders[folder] = _failure(file.sync_folder)
+            outcomes[index] = folders[folder]
+            file.close()
+    return outcomes
+
+
+def _failure(step: Callable[[], object]) -> CapsaError | None:
+    try:
+        step()
+    except CapsaError as error:
+        return error
+    return None

@@ -1,0 +1,201 @@
+"""What a restore brings back, to which paths, and what it reports. `capsa.client.gets.restore` carries it out."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator, Callable, Container
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.gets.attributes import AttributeRules
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.catalog.disk_names import DiskNames, exact_names, full_key
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import read_attributes
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.long_keys import anchor_of, is_deep, is_shortened, shortened_prefix
+from capsa.core.files.names import SEPARATOR, lies_in
+from capsa.core.files.pages import MEDIA_TYPE_FOLDER_METADATA, Kind
+from capsa.core.files.restore_paths import RestorePath, Selection, check_part
+from capsa.core.ids import BlockId
+from capsa.core.snapshots.listing import LISTING
+from capsa.errors import (
+    CapsaError,
+)
+
+_PLACES_MAX: Final = 256
+_SORTED_TOGETHER: Final = 16_384
+_UNPACKED_TOGETHER: Final = 256
+
+Wanted: TypeAlias = Callable[[VersionEntry], bool]
+"""Whether a version of the selection is restored."""
+
+
+class Restored(Struct, frozen=True):
+    """The outcome for one file, link or empty folder; `error` is set if it failed.
+
+    `lacking` names the attributes that it could not get. A folder with files has an outcome only with either.
+    """
+
+    version: VersionEntry
+    path: Path | None = None
+    unchanged: bool = False
+    seconds: float = 0.0
+    error: CapsaError | None = None
+    lacking: tuple[str, ...] = ()
+
+
+class Comparison(Struct, frozen=True):
+    """The result of comparing the files on the disk with the stored ones.
+
+    The keys in `same` match, unless their files changed after `since_ns`.
+    Only the keys in `replaceable` may be overwritten.
+    """
+
+    same: Container[str]
+    replaceable: Container[str]
+    since_ns: int
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """The files to restore, the target folder, and whether to replace existing files; `report` is called for each."""
+
+    selection: Selection
+    target: Path
+    overwrite: bool
+    report: Callable[[Restored], None] = field(repr=False)
+    progress: Progress = field(repr=False, default=ignore_progress)
+    all_links: bool = False
+    """Whether links are made whatever their targets are."""
+    name: str = ""
+    """What the restored folder is called on the disk, if chosen; then existing folders get their modes, too."""
+    attributes: AttributeRules | None = None
+    """How owners, extended attributes, hard links and holes are restored; None for another member's files."""
+    compared: Comparison | None = None
+    """What is known of the existing files; with it, those that are the same get their permissions, too."""
+    wanted: Wanted = field(repr=False, default=lambda version: True)
+    _names: DiskNames = field(repr=False, default_factory=DiskNames)
+    _places: dict[str, RestorePath] = field(repr=False, default_factory=dict)
+    """By the key of a folder, the place of any file in it."""
+
+    async def versions(self, contents: Contents) -> AsyncIterator[VersionEntry]:
+        """Yield the wanted versions as `selected` does."""
+        async for version in selected(contents, self.selection):
+            self._names.learn(version)
+            if self.wanted(version):
+                yield version
+
+    def place(self, version: VersionEntry) -> RestorePath:
+        """Return where one of the `versions` goes, by the names on the disk, which keys may spell differently."""
+        key = full_key(version)
+        folder, _, part = key.rpartition(SEPARATOR)
+        if key == version.key and (neighbour := self._places.get(folder)):
+            check_part(part, key)
+            return RestorePath(neighbour.folders, os.fsdecode(exact_names(version)[0]), neighbour.inside)
+        place = (Selection(key) if version.key == self.selection.key else self.selection).place(key)
+        names = [*map(os.fsdecode, self._names.of(version)[-1 - len(place.folders) :])]
+        names[0] = self.name or names[0]
+        place = RestorePath(tuple(names[:-1]), names[-1], place.inside)
+        if len(self._places) >= _PLACES_MAX:
+            self._places.clear()
+        if place.folders and key == version.key:
+            self._places[folder] = place
+        return place
+
+    def may_replace(self, key: str) -> bool:
+        """Whether what is in the place of a key may be overwritten."""
+        return self.overwrite and (self.compared is None or key in self.compared.replaceable)
+
+    @property
+    def renews(self) -> bool:
+        """Whether files and folders that are there get the stored permissions."""
+        return self.overwrite or self.compared is not None
+
+
+async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
+    """Yield the current versions of a selection, by key, the metadata of a folder before its files.
+
+    A folder that was stored empty and has something in it now has metadata in its place. So has a deep folder
+    (`capsa.core.files.long_keys`), whose files may come before it. The selection's key may exceed the limit.
+    """
+    async for version in _by_key(contents, selection):
+        yield _with_files(version)
+    if is_deep(selection.key) and not is_shortened(selection.key):
+        async for view in contents.scan(shortened_prefix(anchor_of(selection.key))):
+            if lies_in(full_key(view.versions[0]), selection.key):
+                yield _with_files(view.versions[0])
+
+
+def _with_files(version: VersionEntry) -> VersionEntry:
+    is_deep_folder = version.kind is Kind.FOLDER and is_deep(version.key)
+    return replace(version, media_type=MEDIA_TYPE_FOLDER_METADATA) if is_deep_folder else version
+
+
+async def _by_key(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
+    folders: list[VersionEntry] = []
+    empty: dict[str, VersionEntry] = {}
+    is_snapshot = LISTING in contents.roots  # it has a folder even if no file in that could be read
+    if selection.key:
+        alone = await contents.look_up(selection.key)
+        if is_snapshot and alone.metadata and alone.current is None:
+            yield alone.metadata[0]
+        else:
+            folders += alone.metadata[:1]
+        if alone.current is not None and _may_be_filled(alone):
+            empty[alone.key] = alone.current
+        elif alone.current is not None:
+            yield alone.current
+    async for view in contents.scan_all(selection.prefix):
+        is_folder = is_snapshot and view.metadata and view.current is None
+        if is_folder or view.current is not None:
+            for folder in folders:
+                if view.key.startswith(folder.key + SEPARATOR):
+                    empty.pop(folder.key, None)
+                    yield folder
+            # Other keys lie between a folder's own and those in it: `a-b` between `a` and `a/b`.
+            folders = [folder for folder in folders if view.key < folder.key + SEPARATOR]
+            if view.current is None:
+                yield view.metadata[0]
+                continue
+            if _may_be_filled(view):
+                empty[view.key] = view.current
+            else:
+                yield view.current
+        folders += view.metadata[:1]
+    for version in empty.values():
+        yield version
+
+
+def _may_be_filled(view: KeyView) -> bool:
+    """Whether a folder was stored empty, and had something in it at some time."""
+    return bool(view.metadata) and view.current is not None and view.current.kind is Kind.FOLDER
+
+
+async def pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[list[VersionEntry]]:
+    """Yield lists of versions whose root pages are in one pack, or in none: neighbours may be in many packs."""
+    unpacked, packed, count = list[VersionEntry](), dict[BlockId, list[VersionEntry]](), 0
+    async for version in versions:
+        (packed.setdefault(version.root, []) if version.packing else unpacked).append(version)
+        count += version.packing is not None
+        if len(unpacked) == _UNPACKED_TOGETHER:
+            yield unpacked
+            unpacked = []
+        elif count == _SORTED_TOGETHER:
+            yield (fullest := packed.pop(max(packed, key=lambda pack: len(packed[pack]))))
+            count -= len(fullest)
+    for together in filter(None, (unpacked, *packed.values())):
+        yield together
+
+
+def hard_link_identity(version: VersionEntry) -> object | None:
+    """Return what the names of one file have in common; None if it had a single name."""
+    stored = read_attributes(version)
+    if stored is None or not stored.extras.inode:
+        return None
+    return stored.extras.inode, stored.visible, version.digest, version.mtime_ns
