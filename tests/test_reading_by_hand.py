@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.puts.sealer import FileSealer, SealOptions
-from capsa.client.puts.sources import StreamSource
+from capsa.client.encode.sealer import FileSealer, SealOptions
+from capsa.client.scan.sources import StreamSource
 from capsa.core.files.caps import Cap, format_cap
 from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
@@ -19,7 +19,7 @@ from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import TestClock
 from capsa.testing.world.sources import SeededEntropy
-from tests.client.puts.sealing import sealed_blocks
+from tests.client.encode.sealing import sealed_blocks
 from tests.core.files.packed import pack_file, text
 from tests.stores.rigs import InlineWorkers
 from tests.variants import few

@@ -11,7 +11,7 @@ import msgspec
 from blake3 import blake3
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.gaps import GapLog
+from capsa.client.gaps import GapLog
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Child, Inner, Leaf, NewPage, PageRef, Steps, open_page, seal_page

@@ -87,7 +87,7 @@ class Knowledge:
         return self._after[blobs]
 
     def talk(self, other: Knowledge) -> Talk:
-        """Exchange lists with a node that knows something else, or the same, as `capsa.node.gossip` does."""
+        """Exchange lists with a node that knows something else, or the same, as `capsa.node.gossip.gossiper` does."""
         if id(other) not in self._talks:
             self._talks[id(other)] = self._library.exchange(self, other)
         return self._talks[id(other)]

@@ -1,4 +1,4 @@
-"""Machines that find out who is there and pass on news, as `capsa.node.gossip` does, on a heap of events.
+"""Machines that find out who is there and pass on news, as `capsa.node.gossip.gossiper` does, on a heap of events.
 
 Messages take their time, and are counted in the size in which nodes send them. Sessions open on demand; beyond the
 pool's limit, the longest idle end. Nobody waits for a disk, and no message waits for another one.
@@ -23,7 +23,7 @@ from capsa.core.messages import Hello, Sync
 from capsa.core.peers.failure_detector import FailureDetector, NodeState
 from capsa.core.peers.rumours import RUMOURS_MAX, ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour
 from capsa.net.pool import SESSIONS_MAX
-from capsa.node.gossip import FANOUT
+from capsa.node.gossip.gossiper import FANOUT
 from capsa.node.peers.prober import IDLE_MAX, IDLE_SECONDS, NONCE_SIZE
 from capsa.node.settings import Timing
 

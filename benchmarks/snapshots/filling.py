@@ -5,20 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from blake3 import blake3
-from msgspec.structs import replace
-
 from capsa.api.home.connection import HomeConnection
-from capsa.client.catalog.recorder import CatalogTransaction
-from capsa.client.catalog.writer import UNPLACED
-from capsa.client.puts.jobs import Job
-from capsa.client.puts.sealer import Block
-from capsa.client.puts.sources import Source
-from capsa.client.puts.upload import keep_small
+from capsa.client.claim.signer import Block, OpenClaim, keep_small
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.encode.sealer import SealedFile
+from capsa.client.scan.jobs import Job
+from capsa.client.scan.sources import Source
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimItem
-from capsa.core.files.pages import Kind
 from capsa.core.files.tree import Metadata, inline_root, seal_page
 
 _TOGETHER: Final = 1024
@@ -58,43 +53,18 @@ async def _add(connection: HomeConnection, numbers: Sequence[int], content: int)
         page = seal_page(owner.keys.convergence, root)
         claim = opening.claim
         blocks.append(Block(page.id, memoryview(page.block)))
-        items.append(ClaimItem(claim, owner.copies, 0, (page.id,), (len(page.block),)))
-        entries.append(
-            VersionEntry(
-                key=key_of(number),
-                dot=UNPLACED,
-                lamport=0,
-                kind=Kind.FILE,
-                size=root.size,
-                media_type=root.media_type,
-                mtime_ns=root.mtime_ns,
-                root=page.id,
-                root_key=page.key,
-                claim=claim,
-                digest=blake3(root.inline).digest(),
-                blocks=1,
-                copies=owner.copies,
-                retain_until=0,
-            )
-        )
-    await keep_small(recorder.link, items[0].claim, owner.copies, blocks)
+        items.append(OpenClaim(claim, owner.copies, 0, [blocks[-1].sized]))
+        entries.append(SealedFile.of(root, page).entry(key_of(number), items[-1], blocks=1))
+    await keep_small(recorder.link, items[0].id, owner.copies, blocks)
     await recorder.signer.commit_all(items)
 
     async def publish(transaction: CatalogTransaction) -> None:
-        new = [
-            replace(entry, dot=transaction.dot(index), lamport=transaction.lamport)
-            for index, entry in enumerate(entries)
-        ]
-        if not content:
-            await transaction.publish(new)
-            return
-        views = await transaction.before.look_up_all(entry.key for entry in entries)
-        old = [view.versions[0] for view in views.values() if view.versions]
-        removals = [
-            RemovalEntry(entry.key, transaction.dot(index), transaction.lamport, (entry.dot,))
-            for index, entry in enumerate(old, start=len(new))
-        ]
-        await transaction.publish([*new, *removals], ended=[entry.claim for entry in old])
+        for entry in entries:
+            transaction.add_version(entry)
+        views = await transaction.before.look_up_all(entry.key for entry in entries if content)
+        for view in views.values():
+            transaction.remove(view.key, view.versions[:1])
+        await transaction.publish()
 
     await recorder.transact(publish)
 

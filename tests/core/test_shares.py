@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from capsa.core.gossip import statement_set
 from capsa.core.gossip.sync import Gossip
 from capsa.core.keys import DeviceKey
-from capsa.core.members import statement_set
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import certify, invite, revoke
 from capsa.core.messages import Sync

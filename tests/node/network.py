@@ -21,8 +21,8 @@ from capsa.client.catalog.current import Owner
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.client.puts.sources import FileSource
+from capsa.client.scan.jobs import Job, PutOptions, Stored
+from capsa.client.scan.sources import FileSource
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.files.pages import Shape

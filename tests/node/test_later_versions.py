@@ -10,9 +10,9 @@ import apsw
 import pytest
 
 from capsa.api.runtime import ThreadWorkers
+from capsa.core.gossip import statement_set
 from capsa.core.gossip.values import digest_of
 from capsa.core.keys import DeviceKey
-from capsa.core.members import statement_set
 from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed, sign

@@ -22,7 +22,7 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.restore import run as restore
 from capsa.api.schedule.folders import new_rule
 from capsa.api.schedule.run import keep_folder
-from capsa.client.puts import sources
+from capsa.client.scan import sources
 from capsa.core.files.filenames import spell, spell_exactly
 from capsa.core.files.long_keys import shorten
 from capsa.core.schedule import FolderHistory, RunOrder

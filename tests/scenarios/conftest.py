@@ -14,4 +14,4 @@ def unpacked(monkeypatch):
     async def none(link):
         return Forms()
 
-    monkeypatch.setattr("capsa.client.catalog.recorder.ask_forms", none)
+    monkeypatch.setattr("capsa.client.commit.recorder.ask_forms", none)

@@ -7,12 +7,13 @@ from unittest import mock
 
 import pytest
 
-from capsa.client.catalog.recorder import CatalogTransaction
+from capsa.client.changes import backlog
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.encode.sender import SENT_AT_ONCE, Sender
 from capsa.client.gets.order import Order, selected
 from capsa.client.gets.restore import Restorer
-from capsa.client.puts import backlog, jobs
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.puts.sender import SENT_AT_ONCE, Sender
+from capsa.client.scan import jobs
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.commands import Commit, Keep
 from capsa.core.encryption import is_pack
 from capsa.core.files.restore_paths import Selection

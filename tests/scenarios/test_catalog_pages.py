@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from capsa.client.catalog.recovery import Recovered
-from capsa.client.catalog.removal import Removed
+from capsa.client.commit.removal import Removed
 from capsa.core.ids import BlockId
 from capsa.errors import NotFoundError
 from capsa.node.blocks.fetcher import Fetcher

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from capsa.client.puts.jobs import Stored
+from capsa.client.scan.jobs import Stored
 from capsa.errors import RefusedError
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.client.catalog.current import Owner
 from capsa.client.catalog.recovery import Recovered, recover
-from capsa.client.puts.jobs import Job, PutOptions, Stored
+from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.core.catalog.heads import Head
 from capsa.core.control.commands import HeadLockTaken, OpenPuts, TakeHeadLock
 from capsa.core.control.status import Status, StatusReply

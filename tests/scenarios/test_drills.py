@@ -22,7 +22,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.drill.trial import DrillOrder
 from capsa.client.files.blocks import block_ids
 from capsa.client.gets.reader import FileReader
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.commands import Greet, Greeted, KeepKeys, KeysKept
 from capsa.core.drill import Miss, Outcome
 from capsa.core.ids import format_id

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from capsa.client.catalog.folds import TakenOver
-from capsa.client.catalog.recorder import CatalogTransaction
+from capsa.client.commit.folds import TakenOver
+from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.members import publish, read_roster
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.commands import Heads, HeadsReply

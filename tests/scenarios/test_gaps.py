@@ -7,9 +7,9 @@ import asyncio
 import pytest
 
 from capsa.api.members.revoke import revoke as revoke_device
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.members import publish
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.pages import fetch_root
 from capsa.core.control.commands import BinEmptied, EmptyBin
@@ -266,7 +266,7 @@ def test_what_a_revoked_laptop_added_is_skipped_without_a_word_and_counts_when_i
 
 @pytest.mark.parametrize("leaves_at_once", [1, 128])
 def test_the_list_before_a_destroyed_one_is_saved_from_the_bin(leaves_at_once, monkeypatch, tmp_path):
-    monkeypatch.setattr("capsa.client.catalog.salvage.LEAVES_AT_ONCE", leaves_at_once)
+    monkeypatch.setattr("capsa.client.commit.salvage.LEAVES_AT_ONCE", leaves_at_once)
     earlier = {f"m{number:03}/" + "/".join(["x" * 200] * 4): b"little" for number in range(150)}
 
     async def main(world):

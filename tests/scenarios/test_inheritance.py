@@ -10,13 +10,13 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.copies.verification import verify_copies
+from capsa.client.claim.signer import Signer
 from capsa.client.copies.counts import ask_copies, wait_for_inheritance
-from capsa.client.copies.offload import FileOffloader
 from capsa.client.files.blocks import blocks_of
 from capsa.client.members import publish, read_roster
-from capsa.client.needs.renewal import Renewal
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.puts.upload import Signer
+from capsa.client.needs.offload import FileOffloader
+from capsa.client.scan.jobs import PutOptions
+from capsa.client.snapshots.renewal import Renewal
 from capsa.core.claims import ClaimItem, is_page_claim
 from capsa.core.control import status as q
 from capsa.core.control.commands import Done
@@ -678,8 +678,8 @@ def test_offload_with_too_few_members_says_how_many_are_needed():
 def test_repair_claims_a_file_again_whose_blocks_lie_unclaimed_at_a_holder():
     commit = Signer.commit_all
 
-    async def only_pages(signer, items, **how):
-        return await commit(signer, items, **how) if is_page_claim(items[0].claim) else [2] * len(items)
+    async def only_pages(signer, claims, **how):
+        await commit(signer, [claim for claim in claims if is_page_claim(claim.id)], **how)
 
     @scenario("ben")
     async def _(estate):

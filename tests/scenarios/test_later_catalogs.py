@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from capsa.client.catalog import recorder
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.folds import TakenOver
+from capsa.client.commit import recorder
+from capsa.client.commit.folds import TakenOver
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
 from capsa.core.catalog.folds import Fold
 from capsa.core.catalog.scan import Cursor, KeyRange

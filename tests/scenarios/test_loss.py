@@ -8,7 +8,7 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.puts.jobs import PutOptions, Stored
+from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.testing.world.faults import FOREVER, Faults, Operation

@@ -9,10 +9,10 @@ import pytest
 from capsa.api.files.after_put import Mirror
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
-from capsa.client.catalog.removal import Removed
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import PutOptions, ignore_progress
-from capsa.client.puts.mounts import Borders
+from capsa.client.commit.removal import Removed
+from capsa.client.scan.exclusions import Exclusions
+from capsa.client.scan.jobs import PutOptions, ignore_progress
+from capsa.client.scan.mounts import Borders
 from capsa.core.files.mirror import MirrorLimit
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate

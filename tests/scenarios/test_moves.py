@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.copies.counts import ask_copies
-from capsa.client.copies.offload import FileOffloader
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.needs.offload import FileOffloader
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.moves import Route
 from capsa.core.control import commands as c
 from capsa.core.control.status import Status, StatusReply

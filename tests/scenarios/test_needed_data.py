@@ -24,12 +24,12 @@ from capsa.api.copies.what_if import predict
 from capsa.api.files.put import NewFile, put_folder, write_several
 from capsa.api.files.remove import Removal
 from capsa.api.files.run_snapshot import RunSnapshot
+from capsa.api.files.sharing import share, view_shared
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
-from capsa.api.publications.sharing import share, view_shared
 from capsa.api.restore.run import restore_folder
 from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
@@ -37,17 +37,16 @@ from capsa.api.snapshots.create import make_snapshot, snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.claim.signer import Block, keep_small
 from capsa.client.copies.replication import ask_replication, ask_summary
+from capsa.client.listings.patch import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.client.listings.snapshots import open_snapshot
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
-from capsa.client.puts.jobs import PutOptions, ignore_progress
-from capsa.client.puts.sealer import Block
-from capsa.client.puts.sources import Fingerprint
-from capsa.client.puts.upload import keep_small
-from capsa.client.puts.walk import walk
-from capsa.client.snapshots.listings import THUMBNAILS, lasting_batch, new_claim_in
-from capsa.client.snapshots.lookup import open_snapshot
+from capsa.client.scan.jobs import PutOptions, ignore_progress
+from capsa.client.scan.sources import Fingerprint
+from capsa.client.scan.walk import walk
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from capsa.client.bin.listing import ask_blocks
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.catalog.versions import number_removed, pick_removed
+from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.replication import ask_replication, wait_for_census
 from capsa.client.needs.unneeded import ClaimSweeper
-from capsa.client.packs.conflicts import resolve_conflicts
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.moves import Route
 from capsa.core.search.lines import REMOVED, UNKNOWN

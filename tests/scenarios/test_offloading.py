@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from capsa.api.copies.verification import CopyReport, verify_copies
 from capsa.client.copies.counts import VersionCopies, ask_copies
-from capsa.client.copies.offload import FileOffloader, Offloaded
+from capsa.client.needs.offload import FileOffloader, Offloaded
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.ids import BlockId

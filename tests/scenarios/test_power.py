@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import pytest
 
-from capsa.client.puts.jobs import Stored
+from capsa.client.scan.jobs import Stored
 from capsa.errors import CapsaError
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate

@@ -22,7 +22,7 @@ from capsa.api.members.roster import ask_members
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
-from capsa.client.puts.jobs import Job, PutOptions
+from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.ids import format_id
 from capsa.core.messages import Parts
 from capsa.core.text.quantities import show_size

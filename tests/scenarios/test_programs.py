@@ -14,9 +14,9 @@ from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import LIFETIME_SECONDS, NoUploadError, Uploads
-from capsa.client.catalog.recorder import CatalogTransaction
-from capsa.client.catalog.writer import NoHolderError
-from capsa.client.writes.intake import PLAIN_BUFFERS, IntakeRoom
+from capsa.client.commit.changes import NoHolderError
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.encode.intake import PLAIN_BUFFERS, IntakeRoom
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels
 from capsa.core.catalog.markers import Marker
@@ -159,7 +159,7 @@ def test_a_write_fails_unless_another_node_takes_it(tmp_path, trouble):
 
 
 def test_a_stream_of_writes_leaves_its_replaced_pages_to_later_heads(tmp_path, monkeypatch):
-    monkeypatch.setattr("capsa.client.catalog.recorder._WAITING_PAGES", 8)
+    monkeypatch.setattr("capsa.client.commit.recorder._WAITING_PAGES", 8)
 
     async def work(program):
         for number in range(30):

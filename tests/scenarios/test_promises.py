@@ -8,7 +8,7 @@ from collections import defaultdict
 
 import pytest
 
-from capsa.client.puts.jobs import Stored
+from capsa.client.scan.jobs import Stored
 from capsa.testing.world.inspection import copies
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate

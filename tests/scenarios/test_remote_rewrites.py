@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.bin.listing import ask_blocks
+from capsa.client.compaction.survey import Rules, Survey
 from capsa.client.copies.counts import ask_copies
-from capsa.client.copies.offload import FileOffloader
 from capsa.client.files.blocks import blocks_of
-from capsa.client.packs.survey import Rules, Survey
+from capsa.client.needs.offload import FileOffloader
 from capsa.errors import UnreachableError
 from capsa.testing.swarm.contents import content
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, Circle

@@ -8,9 +8,8 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.catalog.removal import Removed
-from capsa.client.catalog.writer import NewVersion
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.commit.removal import Removed
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.commands import Copies, CopiesReply
@@ -221,7 +220,7 @@ def test_a_home_put_back_from_an_old_copy_uses_no_claim_a_second_time() -> None:
         await circle.gather()
 
         async def put_and_die(client: SimulatedClient) -> None:
-            async def die(versions: Sequence[NewVersion]) -> dict[str, CapsaError]:
+            async def die(versions: Sequence[object]) -> dict[str, CapsaError]:
                 raise LostConnectionError("Killed before the version was recorded.")
 
             client.files.catalog.add = die  # type: ignore[method-assign, assignment]

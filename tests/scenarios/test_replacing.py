@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.claims import ReleaseNote
 from capsa.core.ids import ClaimId
 from capsa.node.state.tables import State

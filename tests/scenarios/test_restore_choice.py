@@ -10,7 +10,7 @@ from capsa.api.restore.run import restore_folder
 from capsa.api.schedule.folders import backup
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.client.snapshots.pages import ListingPages
+from capsa.client.listings.pages import ListingPages
 from tests.scenarios.test_needed_data import _read, among
 
 __all__ = ["among"]

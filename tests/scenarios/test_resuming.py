@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 import pytest
 
-from capsa.client.catalog.writer import NewVersion
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.testing.world.inspection import copies
 from capsa.testing.world.members import Circle, SimulatedClient
@@ -23,7 +22,7 @@ def test_a_repeat_sends_nothing_twice(size: int) -> None:
         content = world.chance.randbytes(size)
 
         async def put_and_die(client: SimulatedClient) -> None:
-            async def die(versions: Sequence[NewVersion]) -> dict[str, CapsaError]:
+            async def die(versions: Sequence[object]) -> dict[str, CapsaError]:
                 raise LostConnectionError("Killed before the version was recorded.")
 
             client.files.catalog.add = die  # type: ignore[method-assign, assignment]

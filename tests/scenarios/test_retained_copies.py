@@ -7,13 +7,13 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.claims import make_release
 from capsa.core.control.commands import Done, EndClaims
 from capsa.core.members.features import RETENTION
 from capsa.core.messages import Hello
 from capsa.net.session import Session
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_departures import NAMES, REPAIR_AFTER, Members

@@ -8,17 +8,17 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.bin.rewind import rewind
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.recorder import CatalogTransaction
 from capsa.client.catalog.versions import pick, version_id
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.compaction.compactor import Compactor
+from capsa.client.compaction.survey import Rules, Survey
+from capsa.client.listings.snapshots import open_snapshot, read_snapshots
 from capsa.client.needs.walk import NeededData
-from capsa.client.packs.compactor import Compactor
-from capsa.client.packs.survey import Rules, Survey
-from capsa.client.puts.jobs import PutOptions, ignore_progress
+from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by
-from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
 from capsa.client.snapshots.maker import SnapshotService
+from capsa.client.snapshots.rewind import rewind
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.errors import UnreachableError

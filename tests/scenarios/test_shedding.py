@@ -14,9 +14,9 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import make_sources
 from capsa.api.snapshots.create import make_snapshot
-from capsa.client.files.moves import Route
-from capsa.client.puts.jobs import Job, PutOptions
-from capsa.client.puts.sources import Fingerprint
+from capsa.client.puts.moves import Route
+from capsa.client.scan.jobs import Job, PutOptions
+from capsa.client.scan.sources import Fingerprint
 from capsa.core.control.commands import Commit
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.control.status import Status, StatusReply

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.control import status as q
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.testing.world.members import TIMING, Circle

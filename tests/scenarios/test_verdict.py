@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
-from capsa.client.copies.offload import FileOffloader
 from capsa.client.copies.replication import ask_summary
+from capsa.client.encode.upload import Upload
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.members import publish, read_roster
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.puts.upload import Upload
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.needs.offload import FileOffloader
+from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.moves import Route
 from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, OpenPuts, PutsOpened
@@ -27,7 +27,7 @@ from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import DiskError, UnknownKindError
 from capsa.node.control.grades import GradeHandlers
-from capsa.node.gossip import Gossiper
+from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.stores.segments import SegmentStore
 from capsa.testing.swarm.snapshots.cast import MemoryNotes

@@ -7,8 +7,7 @@ from functools import partial
 
 import pytest
 
-from capsa.client.catalog.writer import NewVersion
-from capsa.client.puts.jobs import PutOptions, Stored
+from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.errors import CapsaError, LostConnectionError, RefusedError
 from capsa.testing.world.inspection import copies
 from capsa.testing.world.members import Circle, SimulatedClient
@@ -23,7 +22,7 @@ async def put_and_die(circle: Circle, contents: dict[str, bytes], wish: PutOptio
     """A put that ends after its last claim and before the catalog."""
 
     async def work(client: SimulatedClient) -> None:
-        async def die(versions: Sequence[NewVersion]) -> dict[str, CapsaError]:
+        async def die(versions: Sequence[object]) -> dict[str, CapsaError]:
             raise LostConnectionError("Killed before the version was recorded.")
 
         client.files.catalog.add = die  # type: ignore[method-assign, assignment]

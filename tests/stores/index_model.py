@@ -9,7 +9,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import RecordHeader, RecordKind, record_size
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
-from capsa.stores.queries import Place, SegmentLoad
+from capsa.stores.tables.queries import Place, SegmentLoad
 
 LOST = Place(0, 0, 0)
 """Where the record of a claim part or a release lies that is lost or damaged."""

@@ -9,7 +9,7 @@ import pytest
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind
 from capsa.stores.index import Index, SegmentState, Value
-from capsa.stores.queries import Place
+from capsa.stores.tables.queries import Place
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, release_of
 from capsa.testing.world.disk import SimDisk
 from tests.stores.contents import INDEX

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.stores.index import Applied, Index, SegmentState
-from capsa.stores.queries import Listed, Place, SegmentLoad
+from capsa.stores.tables.queries import Listed, Place, SegmentLoad
 from capsa.testing.store_cast import START, Block, claim_id, claim_part, ids_of, make_blocks, release_of
 from tests.stores.rigs import sim_disk
 

@@ -14,7 +14,7 @@ from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.index import Applied, Index, SegmentState
-from capsa.stores.queries import Listed, Place
+from capsa.stores.tables.queries import Listed, Place
 from capsa.testing.store_cast import (
     ALICE,
     BOB,

@@ -14,9 +14,9 @@ from capsa.core.ids import BlockId
 from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.stores.disk import Disk, SystemDisk
 from capsa.stores.index import Applied, Index, SegmentState
-from capsa.stores.queries import Place, Queries
 from capsa.stores.recovery.startup import open_index
 from capsa.stores.tables.id_map import range_of
+from capsa.stores.tables.queries import Place, Queries
 from capsa.stores.tables.schema import ID_TIERS, VERSION
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, running
 from capsa.testing.world.disk import SimDisk

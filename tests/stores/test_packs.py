@@ -12,7 +12,7 @@ from capsa.core.ids import ClaimId, block_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind
 from capsa.stores.index import Index, Value
-from capsa.stores.queries import Place
+from capsa.stores.tables.queries import Place
 from capsa.testing.store_cast import ALICE, HOME, NETWORK, START, release_of
 
 NOW = int(START)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.store.segments import RECORD_HEADER_SIZE
-from capsa.stores.queries import Place
 from capsa.stores.reader import SegmentReader, read_records
+from capsa.stores.tables.queries import Place
 from capsa.testing.world.faults import Operation
 from tests.stores.rigs import sim_disk
 from tests.stores.test_scrub import SEGMENTS, segment

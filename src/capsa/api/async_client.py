@@ -27,10 +27,10 @@ from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restor
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
+from capsa.api.files.sharing import share
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
-from capsa.api.publications.sharing import share
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
 from capsa.api.restore.run import dismiss_restore, restore_folder
 from capsa.api.restore.tar import restore_as_tar
@@ -68,9 +68,9 @@ from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
 from capsa.api.thumbnails.update import update_thumbnails
 from capsa.api.thumbnails.viewer import Abandoned, Viewer
-from capsa.client.catalog.writer import Expected
+from capsa.client.catalog.versions import Expected
 from capsa.client.files.media import concerns_photo
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import Entry
 from capsa.core.drill import Drill
 from capsa.core.files.caps import looks_like_cap

@@ -38,7 +38,7 @@ from capsa.api.results import (
     Peer,
 )
 from capsa.api.schedule.backups import list_backups
-from capsa.client.catalog.gaps import GapLog
+from capsa.client.gaps import GapLog
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card
 from capsa.core.text.quantities import parse_duration

@@ -12,16 +12,17 @@ from msgspec.structs import astuple
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies import counts
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control import status
-from capsa.core.control.status import AwayLine, PeerLine
+from capsa.core.control.status import PeerLine
 from capsa.core.files.caps import format_cap
 from capsa.core.ids import format_id
+from capsa.core.members import named_nodes
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError
 
 if TYPE_CHECKING:
-    from capsa.client.catalog.removal import Removed
-    from capsa.client.puts.jobs import Stored
+    from capsa.client.commit.removal import Removed
+    from capsa.client.scan.jobs import Stored
 
 VersionCopies: TypeAlias = counts.VersionCopies
 """A version with its copies and their absent holders: what a `File` is made of."""
@@ -577,6 +578,6 @@ def peer_of(line: PeerLine, now: float) -> Peer:
     )
 
 
-def named_nodes_of(nodes: Iterable[status.NamedNode]) -> tuple[NamedNode, ...]:
+def named_nodes_of(nodes: Iterable[named_nodes.NamedNode]) -> tuple[NamedNode, ...]:
     """Return nodes as programs see them."""
     return tuple(NamedNode(format_id(one.node), format_id(one.owner), one.name) for one in nodes)

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
-from capsa.client.catalog.gaps import GapLog
+from capsa.client.gaps import GapLog
 from capsa.client.pack_cache import PackCache
 from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain

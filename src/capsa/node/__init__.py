@@ -3,7 +3,7 @@
 Begin with `app`. It opens the `storage`, gives every component the same `context`, and builds three stacks, each on
 those before it:
 
-- `peers.stack`: sessions with other nodes (`peers`), who they are (`members`), `gossip` and `publications`
+- `peer_stack`: sessions with other nodes (`peers`), who they are (`members`), and `gossip`
 - `copies.stack`: which copies to make or drop (`copies`), and how single `blocks` travel
 - `maintenance`: the limits and the upkeep of this node's `store`
 

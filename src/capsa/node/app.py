@@ -30,7 +30,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.observer import NodeObserver
 from capsa.node.peer_handlers import PeerHandlers
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Entropy, Workers, wait_at_most

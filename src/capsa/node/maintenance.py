@@ -6,7 +6,7 @@ import logging
 
 from capsa.node.context import NodeContext
 from capsa.node.copies.stack import ReplicationStack
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.store.block_repair import BlockRepairer
 from capsa.node.store.collector import ActivePuts, Collector
 from capsa.node.store.former_members import FormerMemberClaims

@@ -9,7 +9,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import other_lines
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 _OWN = "this home"
 

@@ -78,7 +78,7 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.runtime import in_parallel, loop_time
 
 

@@ -18,8 +18,8 @@ from capsa.runtime import Clock
 from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index, Value
 from capsa.stores.log import SegmentLog
-from capsa.stores.queries import Place
 from capsa.stores.reserve import Reserve
+from capsa.stores.tables.queries import Place
 from capsa.stores.tables.schema import ERRORS
 
 _IDS_MAX: Final = 1024

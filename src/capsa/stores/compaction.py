@@ -32,10 +32,10 @@ from capsa.core.store.segments import (
 from capsa.errors import NoSpaceError
 from capsa.runtime import Lane, Workers, wait_uncancelled
 from capsa.stores.index import SegmentState
-from capsa.stores.queries import Place, SegmentLoad
 from capsa.stores.reader import SegmentReader, is_possible, read_records
 from capsa.stores.relocation import LISTS, POINTED, Carrier, Damaged, IntactRecord, counting_list
 from capsa.stores.scan import headers
+from capsa.stores.tables.queries import Place, SegmentLoad
 
 CARE_RATE: Final = 32 * 1024 * 1024
 """Bytes a second that compaction reads and writes, unless told otherwise."""

@@ -19,7 +19,7 @@ from capsa.stores.disk import Disk, file_status
 from capsa.stores.index import Index, SegmentState
 from capsa.stores.log import SegmentLog, segment_name, segment_numbers
 from capsa.stores.pins import Pins
-from capsa.stores.queries import Queries
+from capsa.stores.tables.queries import Queries
 
 _log = logging.getLogger(__name__)
 

@@ -18,12 +18,12 @@ import apsw
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
-from capsa.stores.queries import Place, Queries
 from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.claims import ClaimRows
 from capsa.stores.tables.doubts import Doubts
 from capsa.stores.tables.id_map import TIERS, WritableIdMap
+from capsa.stores.tables.queries import Place, Queries
 from capsa.stores.tables.records import Applied, Value, runs_of_blocks, value_of
 from capsa.stores.tables.schema import SCHEMA, VERSION, check_version
 from capsa.stores.tables.tallies import Tallies

@@ -36,7 +36,7 @@ from capsa.runtime import Entropy
 from capsa.stores.disk import OVERSTRAINED_HINT, Disk, DiskFile, file_status
 from capsa.stores.index import SegmentState
 from capsa.stores.preallocation import FULL_ERRORS, PREALLOCATION, Preallocation
-from capsa.stores.queries import Place
+from capsa.stores.tables.queries import Place
 
 SEGMENT_SIZE: Final = 256 * 1024 * 1024
 _SEGMENT_SIZE_MIN: Final = 1024 * 1024

@@ -18,7 +18,7 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, Overstrained
 from capsa.stores.base import first_of
 from capsa.stores.disk import OVERSTRAINED, Disk, DiskFile, file_status, hint_of
 from capsa.stores.log import segment_name
-from capsa.stores.queries import Place, Queries
+from capsa.stores.tables.queries import Place, Queries
 
 FILES_MAX: Final = 64
 """Files that a reader keeps open at most."""

@@ -33,8 +33,8 @@ from capsa.stores.disk import Disk
 from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index, SegmentState, value_of
 from capsa.stores.log import SegmentLog, segment_name
-from capsa.stores.queries import Place, Queries
 from capsa.stores.reserve import Reserve
+from capsa.stores.tables.queries import Place, Queries
 from capsa.stores.tables.schema import ERRORS
 
 _log = logging.getLogger(__name__)

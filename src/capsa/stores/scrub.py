@@ -24,9 +24,9 @@ from capsa.core.store.segments import (
 from capsa.errors import IntegrityError, NoSpaceError
 from capsa.runtime import Clock, Lane, Workers
 from capsa.stores.base import Scrubbed
-from capsa.stores.queries import Listed
 from capsa.stores.reader import SegmentReader, read_records
 from capsa.stores.relocation import Carrier, IntactRecord
+from capsa.stores.tables.queries import Listed
 
 _STEP_SIZE: Final = 8 * 1024 * 1024
 _STEP_RECORDS: Final = 4096

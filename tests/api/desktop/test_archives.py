@@ -9,8 +9,8 @@ from contextlib import aclosing
 import pytest
 
 from capsa.api.desktop.archives import find_archive
+from capsa.api.files.sharing import share
 from capsa.api.publications.folders import publish
-from capsa.api.publications.sharing import share
 from capsa.client.files.blocks import blocks_of
 from capsa.client.gets.archive import REPORT_NAME
 from capsa.core.files.pages import DEFAULT_SHAPE

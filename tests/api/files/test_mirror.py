@@ -15,10 +15,10 @@ from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.create import create_home
 from capsa.api.keystore.unlock import unlock_with
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import Job, PutOptions, ignore_progress
-from capsa.client.puts.mounts import Borders
-from capsa.client.puts.sources import FileSource
+from capsa.client.scan.exclusions import Exclusions
+from capsa.client.scan.jobs import Job, PutOptions, ignore_progress
+from capsa.client.scan.mounts import Borders
+from capsa.client.scan.sources import FileSource
 from capsa.core.files.mirror import parse_mirror_limit
 from capsa.errors import DiskError, NoSpaceError, RefusedError
 
@@ -172,7 +172,7 @@ async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
     await put(ann, photos)
     (photos / "1").rename(photos / "one")
     with monkeypatch.context() as patched:
-        patched.setattr("capsa.client.puts.walk.FileSource", failing)
+        patched.setattr("capsa.client.scan.walk.FileSource", failing)
         assert await put(ann, photos) == []
     assert await put(ann, photos) == ["photos/1"]
 

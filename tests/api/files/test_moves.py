@@ -10,8 +10,8 @@ from unittest import mock
 import pytest
 
 import capsa
-from capsa.client.files import moves
-from capsa.client.puts.metadata import RootReader
+from capsa.client.encode.roots import RootReader
+from capsa.client.puts import moves
 from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 from tests.node.network import noise
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from capsa.api.files.put_run import WayMaker
 from capsa.api.results import RemovedFile
-from capsa.client.catalog.writer import ClashError
+from capsa.client.commit.changes import ClashError
 from tests.node.network import live, noise, write
 
 

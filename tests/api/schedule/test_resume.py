@@ -28,7 +28,7 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.link import HomeLink
-from capsa.client.snapshots import lookup
+from capsa.client.listings import snapshots as lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.series import newest_first

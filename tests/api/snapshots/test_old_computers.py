@@ -17,10 +17,10 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.snapshots.point_in_time import look_back
+from capsa.client.claim.again import Claimer
 from capsa.client.copies.counts import ask_copies
-from capsa.client.puts.jobs import ignore_progress
-from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
-from capsa.client.snapshots.maker import Claimer
+from capsa.client.listings.snapshots import open_snapshot, read_snapshots
+from capsa.client.scan.jobs import ignore_progress
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.control.catalog import FindReleased, HearAll, HeardAll, ReleasedFound
 from capsa.core.control.commands import BinEmptied, EmptyBin

@@ -16,10 +16,10 @@ from capsa.api.schedule.run import run_once
 from capsa.api.thumbnails import policy
 from capsa.api.thumbnails.renderer import Renderer
 from capsa.api.thumbnails.update import update_thumbnails
-from capsa.client.catalog.recorder import Recorder
+from capsa.client.commit.recorder import Recorder
 from capsa.client.link import HomeLink
+from capsa.client.listings.patch import claims_in
 from capsa.client.publications import publisher
-from capsa.client.snapshots.listings import claims_in
 from capsa.client.thumbnails.index import open_indexes
 from capsa.core.files.caps import parse_cap
 from capsa.core.schedule import FolderHistory, RunOrder

@@ -13,7 +13,7 @@ from capsa.client.bin.listing import BinnedVersion, BinState, list_binned
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.catalog.versions import pick_removed
 from capsa.client.files.blocks import block_ids
-from capsa.client.puts.jobs import PutOptions, Stored
+from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.claims import ClaimItem, make_part

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets.target_file import part_path
-from capsa.client.puts.jobs import Stored
+from capsa.client.scan.jobs import Stored
 from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from tests.node.network import SMALL, Client, Network, content_of, live, noise, until, write

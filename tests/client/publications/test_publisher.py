@@ -9,12 +9,12 @@ from typing import Any, cast
 import pytest
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.gaps import GapLog
+from capsa.client.gaps import GapLog
 from capsa.client.link import HomeLink
-from capsa.client.publications.lookup import read_publications
+from capsa.client.listings.publications import read_publications
 from capsa.client.publications.publisher import Publisher
 from capsa.client.publications.reader import OthersContents, PublishingMember, find_folder, path_of
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import Kind

@@ -10,9 +10,9 @@ from typing import TypeVar
 
 import pytest
 
-from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.client.puts.sources import StreamSource
-from capsa.client.puts.upload import BUFFERS
+from capsa.client.encode.upload import BUFFERS
+from capsa.client.scan.jobs import Job, PutOptions, Stored
+from capsa.client.scan.sources import StreamSource
 from capsa.core.claims import ClaimItem, ReleaseNote, make_part, make_release
 from capsa.core.control.commands import Commit, Committed, Done, EndClaims, Keep, Kept, Retire
 from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, block_id

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.client.puts.sources import RACY_NS, Fingerprint
+from capsa.client.scan.sources import RACY_NS, Fingerprint
 
 SECOND = 10**9
 OPENED_NS = 1_700_000_000 * SECOND

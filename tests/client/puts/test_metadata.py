@@ -13,10 +13,10 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.gets.order import Order, Restored, selected
 from capsa.client.gets.restore import Restorer
-from capsa.client.puts.jobs import PutOptions, Stored
-from capsa.client.puts.walk import walk
+from capsa.client.scan.jobs import PutOptions, Stored
+from capsa.client.scan.walk import walk
 from capsa.core.files.restore_paths import Selection
-from tests.client.catalog.test_repeats import LONG_AGO_NS, Folder, Later, put
+from tests.client.commit.test_repeats import LONG_AGO_NS, Folder, Later, put
 from tests.node.network import SMALL, Client, live, noise
 from tests.variants import few
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from capsa.client.files import mount_table
-from capsa.client.puts.exclusions import NO_RULES, Rules
-from capsa.client.puts.jobs import Job
 from capsa.client.puts.mirror import LocalState, StoredFolder
-from capsa.client.puts.mounts import Borders
-from capsa.client.puts.walk import folder_id, walk
+from capsa.client.scan.exclusions import NO_RULES, Rules
+from capsa.client.scan.jobs import Job
+from capsa.client.scan.mounts import Borders
+from capsa.client.scan.walk import folder_id, walk
 from capsa.core.files.filenames import spell_exactly
 
 NFC = "caf\N{LATIN SMALL LETTER E WITH ACUTE}"

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.gaps import GapLog
+from capsa.client.gaps import GapLog
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.entries import Entry
 from capsa.core.catalog.pages import PageRef

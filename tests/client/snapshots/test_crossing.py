@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from capsa.client.claim.again import Claimer, ClaimRequest, ClaimResult
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.client.needs.walk import NeededData
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.earlier_versions import find_shown_only_by
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
-from capsa.client.snapshots.maker import Claimer, ClaimRequest, ClaimResult
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots, recount
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
 from capsa.core.control.commands import Copies

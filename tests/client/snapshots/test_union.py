@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.snapshots.lookup import open_snapshots
+from capsa.client.listings.snapshots import open_snapshots
 from tests.client.snapshots.test_maker import archive
 
 

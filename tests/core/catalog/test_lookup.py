@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import Entry
 from capsa.core.catalog.lookup import KeyStatus, survey
-from capsa.core.catalog.view import look_up
+from capsa.core.catalog.view import KeyView, look_up
 from capsa.core.files.pages import Kind
 from tests.core.catalog.samples import DESKTOP, LAPTOP, Shelf, removal, version
 from tests.variants import some
@@ -52,7 +52,7 @@ def test_a_survey_reads_each_page_at_most_once_and_those_that_matter_only() -> N
 
 
 def test_an_empty_catalog_has_nothing_against_a_key() -> None:
-    assert Shelf().drive(survey([None], ["a"])) == {"a": KeyStatus()}
+    assert Shelf().drive(survey([None], ["a"])) == {"a": KeyStatus(KeyView.of("a", ()))}
 
 
 CLASHES = [

@@ -45,7 +45,9 @@ def test_these_bytes_are_read(vector):
 def test_a_version_is_renamed_only_as_often_as_its_caps_can_be_kept():
     def plan(renames, target):
         note = removal(note_of(VERSION.root, [number.to_bytes(32, "big") for number in range(1, renames + 1)]))
-        return plan_step(Route("a", target, move=True), KeyView.of("a", [VERSION, note]), KeyStatus(), 0)
+        return plan_step(
+            Route("a", target, move=True), KeyView.of("a", [VERSION, note]), KeyStatus(KeyView.of("b", ())), 0
+        )
 
     assert plan(RENAMES_MAX - 1, "b").carried == plan(RENAMES_MAX, "folder/a").carried == (VERSION,)
     with pytest.raises(RefusedError, match="renamed 256 times"):
@@ -55,5 +57,5 @@ def test_a_version_is_renamed_only_as_often_as_its_caps_can_be_kept():
 def test_an_older_version_that_is_retained_keeps_the_file_in_its_place_until_its_time():
     view = KeyView.of("a", [replace(VERSION, retain_until=100), replace(VERSION, dot=Dot(DEVICE, 2, 0), lamport=2)])
     with pytest.raises(RefusedError, match="retained"):
-        plan_step(Route("a", "b", move=True), view, KeyStatus(), 99)
-    assert len(plan_step(Route("a", "b", move=True), view, KeyStatus(), 100).carried) == 2
+        plan_step(Route("a", "b", move=True), view, KeyStatus(KeyView.of("b", ())), 99)
+    assert len(plan_step(Route("a", "b", move=True), view, KeyStatus(KeyView.of("b", ())), 100).carried) == 2

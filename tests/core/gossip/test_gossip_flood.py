@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from capsa.core.gossip import statement_set
 from capsa.core.gossip.sync import Gossip
-from capsa.core.members import statement_set
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import invite
 from capsa.core.signatures import encode_signed

@@ -11,11 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.catalog.heads import Head, HeadRef, make_head
+from capsa.core.gossip import statement_set
 from capsa.core.gossip.sync import Gossip
 from capsa.core.gossip.values import Record, digest_of
 from capsa.core.ids import NodeId
 from capsa.core.keys import DeviceKey, OwnerKeys
-from capsa.core.members import statement_set
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import (
     NodeRecord,

@@ -8,13 +8,14 @@ from itertools import product
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.control.status import NamedNode, PeerLine, SlowedOwner, StatusReply
+from capsa.core.control.status import PeerLine, SlowedOwner, StatusReply
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, Marks
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
 from capsa.core.health.files import FileFacts, Safety, tell_end, tell_since
 from capsa.core.health.verdict import HealthFacts, judge
+from capsa.core.members.named_nodes import NamedNode
 
 NOW = datetime(2026, 12, 15, 14, 0, tzinfo=UTC)  # a Tuesday
 HOUR, DAY = 3600, 86400

@@ -9,11 +9,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from capsa.core.gossip import statement_set
+from capsa.core.gossip.statement_set import Item, fitting
 from capsa.core.gossip.sync import Gossip
 from capsa.core.keys import DeviceKey
-from capsa.core.members import statement_set
 from capsa.core.members.roster import Roster
-from capsa.core.members.statement_set import Item, fitting
 from capsa.core.members.statements import certify, digest, invite
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed

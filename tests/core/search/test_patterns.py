@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capsa.client.puts.exclusions import Rules
+from capsa.client.scan.exclusions import Rules
 from capsa.core.search.patterns import parse_pattern, parse_words
 from capsa.errors import UsageError
 

@@ -16,7 +16,7 @@ from capsa.api.home import connection, running_node
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings
-from capsa.client.puts.jobs import PutOptions, Stored
+from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import HomeError, HomeInUseError
 from capsa.faces.cli.node_process import run_node

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.control.status import AwayLine
+from capsa.core.members.named_nodes import AwayLine
 from capsa.faces.cli.versions import show_copies
 
 HOUR = 3600.0

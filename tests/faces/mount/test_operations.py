@@ -16,8 +16,8 @@ import capsa
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.mount import volume
-from capsa.client.puts.metadata import RootReader
-from capsa.client.puts.mounts import Borders
+from capsa.client.encode.roots import RootReader
+from capsa.client.scan.mounts import Borders
 from capsa.faces.mount import session
 from capsa.faces.mount.operations import Operations
 from tests.faces.cli.inprocess import run, run_well

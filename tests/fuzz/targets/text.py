@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
-from capsa.client.puts.exclusions import NO_RULES
+from capsa.client.scan.exclusions import NO_RULES
 from capsa.core.files.caps import Cap, format_cap, parse_cap
 from capsa.core.files.filenames import has_spelling, spell, spell_exactly, unspell
 from capsa.core.files.names import (

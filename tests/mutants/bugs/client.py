@@ -20,7 +20,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "a file is read one byte short of a chunk",
         {Invariant.RIGHT_BYTES},
         Edit(
-            "client/puts/sealer.py",
+            "client/encode/sealer.py",
             """
             plain = buffer[: self._source.read_into(buffer)]
 """,
@@ -47,7 +47,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "each command counts its claims from 0",
         GONE,
         Edit(
-            "client/puts/journal.py",
+            "client/claim/journal.py",
             """
             islice(counted_claims(self._new_claim()), len(jobs)) if counted else (self._new_claim() for _ in jobs)
 """,
@@ -61,7 +61,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "other bytes of the same size are taken for unchanged",
         {Invariant.READS_BACK},
         Edit(
-            "client/puts/changes.py",
+            "client/changes/detector.py",
             """
                 self.same = self._read == version.size and self._hasher.digest() == version.digest
 """,
@@ -75,7 +75,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "what is retained is removed",
         {Invariant.NOTHING_DROPPED},
         Edit(
-            "client/catalog/removal.py",
+            "client/commit/removal.py",
             """
     check_unretained(view.key, chosen, now)
 """,
@@ -101,7 +101,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "a head is called complete before its pages have receipts",
         {Invariant.COPIES_EXIST},
         Edit(
-            "client/catalog/recorder.py",
+            "client/commit/recorder.py",
             """
         complete = copies > owner.copies and self._builds_on_complete
 """,
@@ -114,12 +114,12 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "catalog pages are not claimed",
         {Invariant.COPIES_EXIST, Invariant.REPLICATED, Invariant.READS_BACK},
         Edit(
-            "client/catalog/recorder.py",
+            "client/commit/recorder.py",
             """
-        return min(await self.signer.commit_all(items))
+            await self.signer.commit_all(claims)
 """,
             """
-        return copies + 1
+            pass
 """,
         ),
     ),

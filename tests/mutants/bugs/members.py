@@ -58,7 +58,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "sessions with revoked nodes go on",
         {Invariant.REVOKED_OUT},
         Edit(
-            "node/gossip.py",
+            "node/gossip/gossiper.py",
             """
             if self._members.roster.owner_of(node) is None:
 """,

@@ -29,7 +29,7 @@ PACKS: Final[tuple[Mutant, ...]] = (
         "a claim omits a pack that is used again",
         {Invariant.PACKS_KEPT},
         Edit(
-            "client/packs/writer.py",
+            "client/encode/pack_writer.py",
             """
             claim.add([root, *chunks])
 """,
@@ -43,21 +43,21 @@ PACKS: Final[tuple[Mutant, ...]] = (
         "old packs are released before the new ones have their copies",
         {Invariant.NOTHING_DROPPED},
         Edit(
-            "client/packs/compactor.py",
+            "client/compaction/compactor.py",
             """
-        if await find_irreplaceable(self._link, [(move.need.version.claim, move.claim.id) for move in moves]):
+        if await find_irreplaceable(self._link, [(move.need.version.claim, move.claim.open.id) for move in moves]):
 """,
             """
         if not moves:
 """,
         ),
         Edit(
-            "client/packs/compactor.py",
+            "client/compaction/compactor.py",
             """
-        await transaction.publish(entries, superseded=replaced)
+            transaction.replace_claim(now.claim, entry.claim)
 """,
             """
-        await transaction.publish(entries, ended=[one.claim for one in replaced])
+            transaction.ended.append(now.claim)
 """,
         ),
         needs=_rewrites_after(Does.HALVES, 10),
@@ -82,7 +82,7 @@ PACKS: Final[tuple[Mutant, ...]] = (
         "a snapshot shows the new packs, and claims the old ones",
         {Invariant.PACKS_KEPT},
         Edit(
-            "client/snapshots/maker.py",
+            "client/snapshots/draft.py",
             """
         return entry if moved is None else describe(moved, attributes_of(entry))
 """,

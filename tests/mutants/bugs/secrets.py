@@ -76,7 +76,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "the last chunk is padded with what was read before",
         {Invariant.READS_BACK},
         Edit(
-            "client/puts/sealer.py",
+            "client/encode/sealer.py",
             """
     plain[count:padded] = bytes(padded - count)
 """,
@@ -87,7 +87,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "a home's journal names keys in the open",
         {Invariant.NO_PLAINTEXT},
         Edit(
-            "client/puts/journal.py",
+            "client/claim/journal.py",
             """
         hasher = blake3(key.encode(), key=self._name_key)
         if private:

@@ -51,7 +51,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         "a snapshot is whole before its files are claimed",
         {Invariant.SNAPSHOTS_KEPT},
         Edit(
-            "client/snapshots/maker.py",
+            "client/snapshots/draft.py",
             """
             claimed = await self._claimer.claim(requests)
 """,

@@ -17,7 +17,7 @@ from capsa.errors import NotFoundError, UnreachableError
 from capsa.net.base import Connection, Receiver
 from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
-from capsa.node.gossip import Gossiper
+from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.peers.links import Links
 from capsa.stores.disk import SystemDisk
 from tests.node.network import FAST, PATIENCE_SECONDS, SILENT_SECONDS, live, noise, until, write

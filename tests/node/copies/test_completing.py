@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.puts.upload import BUFFERS
+from capsa.client.encode.upload import BUFFERS
 from capsa.core.claims import make_release
 from capsa.core.control.commands import Done, EndClaims
 from capsa.core.messages import Claim, Message, Put
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from tests.client.puts.test_upload import Counting
+from tests.client.encode.test_upload import Counting
 from tests.homes import owner_keys
 from tests.node.liar import Liar, lying
 from tests.node.network import FAST, SILENT_SECONDS, Client, job_of, live, noise, until, write

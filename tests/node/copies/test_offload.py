@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from capsa.client.copies.counts import ask_copies
-from capsa.client.copies.offload import FileOffloader, Offloaded
 from capsa.client.copies.verification import find_holdings
+from capsa.client.needs.offload import FileOffloader, Offloaded
 from capsa.core.ids import NodeId
 from capsa.core.messages import GivenUp, Pong
 from capsa.errors import RefusedError, UnreachableError

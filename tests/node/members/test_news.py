@@ -14,7 +14,7 @@ from capsa.core.messages import Message, Sync
 from capsa.core.peers.failure_detector import TickResult
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import CapsaError, DeadlineError
-from capsa.node.gossip import Gossiper
+from capsa.node.gossip.gossiper import Gossiper
 from capsa.testing.world.loop import run
 from capsa.testing.world.members import TIMING
 from tests.node.stubs import stub_context

@@ -19,7 +19,7 @@ async def test_witnesses_confirm_once_all_nodes_know_succession(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Ann names Ben and is gone; an old node of Eve's, who is away, holds it up until it is updated."""
-    caplog.set_level(logging.INFO, "capsa.node.members.succession")
+    caplog.set_level(logging.INFO, "capsa.node.gossip.succession")
     async with live(tmp_path, "ann ben cat dan") as network:
         home, ann, ben = network.home("ann"), network.owner("ann"), network.owner("ben")
         witnesses = tuple(network.owner(name).owner for name in ("cat", "dan"))

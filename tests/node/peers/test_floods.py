@@ -25,7 +25,7 @@ async def test_who_floods_is_slowed_down_and_named(
 ) -> None:
     monkeypatch.setattr(floods, "WAIT_SECONDS_MAX", 0.01)
     few = {**RATES, Work.REQUESTS: Rate(1e-6, AT_ONCE), Work.RECORDS: Rate(1e-6, 5)}
-    monkeypatch.setattr("capsa.node.peers.floods.RATES", few)
+    monkeypatch.setattr("capsa.node.floods.RATES", few)
     async with live(tmp_path, "ann cid", copies=1) as network, lying(network, "ben", not_found) as ben:
         config = ben.config
         for number in range(1, 9):

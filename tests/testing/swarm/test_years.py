@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from capsa.client.needs import renewal
+from capsa.client.snapshots import renewal
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS

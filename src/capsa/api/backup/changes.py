@@ -12,12 +12,12 @@ from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.results import Copies
-from capsa.client.catalog.additions import FolderState, find_added, read_state
+from capsa.client.changes.additions import FolderState, find_added, read_state
 from capsa.client.copies.counts import each_copies
+from capsa.client.encode.shedder import can_be_shed
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.scanner import CHANGES_MAX, Scan
-from capsa.client.puts.shedder import can_be_shed
+from capsa.client.scan.jobs import Job, Stored
+from capsa.client.scan.scanner import CHANGES_MAX, Scan
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule

@@ -12,9 +12,9 @@ from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import make_snapshot
 from capsa.client.batches import abatched
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.mirror import ALL_MAY_GO

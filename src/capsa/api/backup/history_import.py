@@ -21,12 +21,12 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
+from capsa.client.listings.patch import current_of
+from capsa.client.listings.snapshots import StoredSnapshot, open_entries, open_snapshot
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.client.puts.walk import Skipped
-from capsa.client.snapshots.listings import current_of
-from capsa.client.snapshots.lookup import StoredSnapshot, open_entries, open_snapshot
+from capsa.client.scan.jobs import Job, PutOptions, Stored
+from capsa.client.scan.walk import Skipped
 from capsa.client.snapshots.series import count_changes
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
@@ -66,8 +66,8 @@ async def import_folder(connection: HomeConnection, order: BackupOrder, time: in
             continue
         entries.append(replace(draft.entry, dot=Dot(files.device, sequence, len(entries))))
         done.sent += draft.new_bytes
-        if done.copies is None or draft.durable < done.copies.durable:
-            done.copies = Copies(draft.durable, Redundancy(draft.policy.copies).wanted, 0)
+        if done.copies is None or draft.claim.durable < done.copies.durable:
+            done.copies = Copies(draft.claim.durable, Redundancy(draft.policy.copies).wanted, 0)
     if done.failed:
         await files.recorder.signer.give_up([entry.claim for entry in entries])
         raise CapsaError(f"{rule.key} was not imported: not everything could be read.", "Fix that, or exclude it.")

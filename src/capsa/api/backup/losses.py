@@ -7,7 +7,7 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.client.copies.replication import glance_at_summary
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.copies.grades import Grade
 
 

@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.api.files.put_run import PutResult
 from capsa.api.results import Copies
 from capsa.api.snapshots.listing import Snapshot
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.schedule import FolderRule
 
 

@@ -16,8 +16,8 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.gets.order import selected
-from capsa.client.puts.walk import shown
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
+from capsa.client.scan.walk import shown
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import DiskNames
 from capsa.core.catalog.entries import VersionEntry

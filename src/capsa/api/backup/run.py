@@ -18,7 +18,7 @@ from capsa.api.results import FailedFile
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
-from capsa.client.puts.jobs import ignore_progress
+from capsa.client.scan.jobs import ignore_progress
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError

@@ -17,9 +17,9 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.client.catalog.additions import FolderState
-from capsa.client.puts.mounts import Mounts
-from capsa.client.puts.scanner import Rows
+from capsa.client.changes.additions import FolderState
+from capsa.client.scan.mounts import Mounts
+from capsa.client.scan.scanner import Rows
 from capsa.core.keys import Label, derive
 from capsa.core.schedule import FolderRule
 from capsa.runtime import Lane

@@ -9,8 +9,8 @@ from typing import Self
 from msgspec.structs import asdict, replace
 
 from capsa.api.files.sources import PutSources
-from capsa.client.puts.jobs import Job
-from capsa.client.puts.walk import Found, Select, select_all
+from capsa.client.scan.jobs import Job
+from capsa.client.scan.walk import Found, Select, select_all
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError, from_os_error
 from capsa.runtime import Clock

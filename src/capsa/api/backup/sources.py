@@ -16,9 +16,9 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.gets.order import selected
-from capsa.client.puts.exclude_files import read_exclude_files
-from capsa.client.puts.mounts import CACHE_TAG
-from capsa.client.snapshots.lookup import open_snapshot
+from capsa.client.listings.snapshots import open_snapshot
+from capsa.client.scan.exclude_files import read_exclude_files
+from capsa.client.scan.mounts import CACHE_TAG
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
 from capsa.core.schedule import FolderRule

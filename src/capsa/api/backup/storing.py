@@ -13,7 +13,7 @@ from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import note_place
 from capsa.api.results import FailedFile, RemovedFile
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
 

@@ -15,7 +15,7 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError

@@ -8,7 +8,7 @@ from contextlib import aclosing
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeAlias, TypeVar, cast
 
-from capsa.client.catalog.gaps import GapLog
+from capsa.client.gaps import GapLog
 from capsa.core.catalog.gaps import incomplete
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -11,13 +12,13 @@ from capsa.api.copies.reconciliation import follow_compactions, release_claims
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.client.copies.offload import ask_room
+from capsa.client.compaction.compactor import Compactor
+from capsa.client.compaction.survey import Rules, Survey
 from capsa.client.copies.replication import glance_at_summary
+from capsa.client.listings.publications import read_publications
 from capsa.client.members import ask_forms
-from capsa.client.packs.compactor import Compactor
-from capsa.client.packs.survey import Rules, Survey
-from capsa.client.publications.lookup import read_publications
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.needs.offload import ask_room
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
 from capsa.core.control.packs import ForgetPieces
 from capsa.core.control.status import Peers, PeersReply
@@ -38,6 +39,7 @@ _CLAIM_SIZE: Final = 150
 _FREED_MIN: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 7 * 86400
 _NOTE: Final = "compacted"
+_ESTIMATE_NOTE: Final = "compactable"
 
 
 class Compaction(Struct, frozen=True):
@@ -63,6 +65,18 @@ async def preview_compaction(connection: HomeConnection, *, puts: bool = False) 
     survey = await _survey(connection, puts=puts)
     rewrite = survey.usage.choose(_alive(survey), DEFAULT_SHAPE)
     return _summary(survey, [rewrite] if _is_worth_it(survey, rewrite, asked=True) else [])
+
+
+async def estimate_compactable(connection: HomeConnection) -> int:
+    """Return the bytes that `compact` would free. That reads all listings, so it is remembered for this hour."""
+    notes, heads = HomeNotes(connection.home.root), (await connection.contents()).newest.values()
+    hour = int(connection.clock.now() // 3600)  # the figure also depends on copies, retentions and publications
+    state = blake3(b"%d" % hour + b"".join(sorted(head.digest for head in heads))).digest()
+    if (noted := notes.read(_ESTIMATE_NOTE)).startswith(state):
+        return int.from_bytes(noted.removeprefix(state), "big")
+    freed = (await preview_compaction(connection)).freed
+    notes.write(_ESTIMATE_NOTE, state + freed.to_bytes(8, "big"))
+    return freed
 
 
 async def compact(

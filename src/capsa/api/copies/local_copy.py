@@ -9,8 +9,8 @@ from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import BATCH_MAX
-from capsa.client.copies.offload import ask_room
-from capsa.client.puts.jobs import Batches, Job
+from capsa.client.needs.offload import ask_room
+from capsa.client.scan.jobs import Batches, Job
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.copies.offload import TINY_SIZE_MAX
 from capsa.core.ids import ClaimId

@@ -8,7 +8,7 @@ from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, OffloadedFile
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.offload import FileOffloader, Offloaded
+from capsa.client.needs.offload import FileOffloader, Offloaded
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
 

@@ -13,13 +13,13 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
+from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import do_all_answer, glance_at_summary
-from capsa.client.needs.renewal import Renewal, if_possible
 from capsa.client.needs.unneeded import ClaimSweeper, Swept
 from capsa.client.needs.walk import NeededData
-from capsa.client.packs.conflicts import resolve_conflicts
 from capsa.client.snapshots.earlier_versions import EarlierVersions
+from capsa.client.snapshots.renewal import Renewal, if_possible
 from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
 from capsa.core.copies.reconciliation import WEEK_SECONDS

@@ -24,13 +24,13 @@ from capsa.client.needs.walk import Need, NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.control.copies import Repairs, RepairsReply
-from capsa.core.control.status import AwayLine
 from capsa.core.copies.grades import Grade, Replication
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.names import as_key, nothing_under, prefix_spellings
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.snapshots.listing import UNCLAIMED
 
 VerifiedVersion: TypeAlias = verification.VerifiedVersion

@@ -12,7 +12,7 @@ from capsa.api.drill.record import change_drills, read_drills
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.kit import check_words, try_printed_card
 from capsa.client.drill.trial import DrillOrder, Trial
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome
 from capsa.runtime import Lane
 

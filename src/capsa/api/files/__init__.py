@@ -1,7 +1,7 @@
 """Files, for commands and clients alike: `put`, `get`, `open_file`, `moves` (copy and move), `remove`, and the `bin`.
 
 A put takes its `sources` through a `put_run`; `after_put` mirrors folders and makes snapshots of them.
-`album_copy` puts what another member publishes or shares.
+`sharing` hands out caps, and `album_copy` puts what another member publishes or shares.
 
 May use, of the packages beside it: `catalog`, `home`, `keystore`, `members`, `publications`, `snapshots`.
 """

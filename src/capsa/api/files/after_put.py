@@ -20,13 +20,13 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, removal_result
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
-from capsa.client.catalog.removal import Removed
+from capsa.client.commit.removal import Removed
 from capsa.client.files.disk_paths import status_of
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
-from capsa.client.puts.walk import shown
+from capsa.client.scan.walk import shown
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.ids import NodeId

@@ -20,7 +20,7 @@ from capsa.api.publications.folders import open_published
 from capsa.api.results import FailedFile
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
-from capsa.client.puts.jobs import ignore_progress
+from capsa.client.scan.jobs import ignore_progress
 from capsa.client.thumbnails.foreign import mark_foreign
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry

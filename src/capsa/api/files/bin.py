@@ -24,11 +24,11 @@ from capsa.api.snapshots.listing import Snapshot
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
-from capsa.client.bin.rewind import read_past, rewind
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick_removed, version_id
-from capsa.client.puts.jobs import Progress, Stored, ignore_progress
+from capsa.client.scan.jobs import Progress, Stored, ignore_progress
 from capsa.client.snapshots.revival import Revival
+from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinShares, DescribeBin

@@ -16,6 +16,8 @@ from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.claim.journal import Journal
+from capsa.client.encode.roots import is_private
 from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
 from capsa.client.gets.attributes import AttributeRules
@@ -25,9 +27,7 @@ from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
 from capsa.client.gets.restore import Restorer
 from capsa.client.publications.reader import OthersContents, open_shared
-from capsa.client.puts.jobs import Progress
-from capsa.client.puts.journal import Journal
-from capsa.client.puts.metadata import is_private
+from capsa.client.scan.jobs import Progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, nothing_under, spellings

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.files.disk_paths import name_of, status_of
-from capsa.client.puts.mounts import Mounts
+from capsa.client.scan.mounts import Mounts
 from capsa.core.keys import Label, derive
 
 _PATHS_MAX: Final = 4

@@ -11,13 +11,12 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.publications.folders import follow_move
 from capsa.api.results import CopiedFile, stored_file_of
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.versions import pick
-from capsa.client.catalog.writer import Expected
-from capsa.client.publications.lookup import read_publications
+from capsa.client.catalog.versions import Expected, pick
+from capsa.client.listings.publications import read_publications
 from capsa.core.catalog.moves import Route
-from capsa.core.control.status import AwayLine
 from capsa.core.files.names import SEPARATOR, as_key, last_part
 from capsa.core.files.restore_paths import Selection
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.publications import combine
 from capsa.errors import RefusedError, UsageError
 

@@ -24,10 +24,11 @@ from capsa.api.files.stream_bridge import arriving
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
-from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected
-from capsa.client.puts.jobs import Job, Progress, ignore_progress
-from capsa.client.puts.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
-from capsa.client.puts.sources import StreamSource
+from capsa.client.catalog.versions import Expected
+from capsa.client.commit.changes import CONDITION_UNKNOWN
+from capsa.client.scan.jobs import Job, Progress, ignore_progress
+from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
+from capsa.client.scan.sources import StreamSource
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_key
 from capsa.core.members.statements import COPIES_MAX

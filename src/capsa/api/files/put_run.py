@@ -18,17 +18,17 @@ from msgspec.structs import asdict, replace
 
 from capsa.api.files.sources import PutSources
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow, stored_file_of
-from capsa.client.catalog.removal import Removed, Remover
-from capsa.client.catalog.writer import ClashError
-from capsa.client.puts.changes import LinkClashError, What
+from capsa.client.changes.detector import LinkClashError, What
+from capsa.client.claim.journal import Journal, Origin
+from capsa.client.commit.changes import ClashError
+from capsa.client.commit.removal import Removed, Remover
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.jobs import Job, Progress, PutOptions, Stored
-from capsa.client.puts.journal import Journal, Origin
-from capsa.client.puts.sources import Source
-from capsa.client.puts.walk import Found, Skipped
-from capsa.core.control.status import AwayLine
+from capsa.client.scan.jobs import Job, Progress, PutOptions, Stored
+from capsa.client.scan.sources import Source
+from capsa.client.scan.walk import Found, Skipped
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.restore_paths import Selection
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
 from capsa.errors import (
     CapsaError,

@@ -9,8 +9,8 @@ from capsa.api.files.small_changes import remove_plainly
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.forget import ShownKeys, check_all_searched, find_showing, take_out
-from capsa.client.catalog.removal import Removed, Remover
-from capsa.client.catalog.writer import Expected
+from capsa.client.catalog.versions import Expected
+from capsa.client.commit.removal import Removed, Remover
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection

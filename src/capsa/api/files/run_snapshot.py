@@ -19,12 +19,12 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import status_of
-from capsa.client.puts.jobs import Job
-from capsa.client.puts.mounts import CACHE_TAG, Mounts
-from capsa.client.puts.walk import Skipped, shown, walk
+from capsa.client.listings.patch import current_of
+from capsa.client.listings.snapshots import StoredSnapshot
+from capsa.client.scan.jobs import Job
+from capsa.client.scan.mounts import CACHE_TAG, Mounts
+from capsa.client.scan.walk import Skipped, shown, walk
 from capsa.client.snapshots.checkpoints import read_checkpoint, write_checkpoint
-from capsa.client.snapshots.listings import current_of
-from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.client.snapshots.maker import Difference
 from capsa.client.snapshots.series import count_changes, newest_first
 from capsa.core.catalog.entries import VersionEntry

@@ -9,11 +9,10 @@ from blake3 import blake3
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import RemovedFile, StoredFile, stored_file_of
-from capsa.client.catalog.versions import version_id
-from capsa.client.catalog.writer import Expected
-from capsa.client.puts.jobs import PutOptions, Stored, check_put_key
-from capsa.client.writes.group import Change
-from capsa.client.writes.intake import Content, Intake, destination_after
+from capsa.client.catalog.versions import Expected, version_id
+from capsa.client.commit.changes import Change
+from capsa.client.encode.intake import Content
+from capsa.client.scan.jobs import PutOptions, Stored, check_put_key
 from capsa.core.catalog.entries import REMOVES_MAX
 from capsa.core.catalog.histories import Edit, history_of
 from capsa.core.catalog.view import KeyView
@@ -40,18 +39,20 @@ async def write_small(
         return None
     files = connection.files()
     mtime_ns = int(connection.clock.now() * 1e9) if mtime_ns is None else nearest_mtime(mtime_ns)
-    arrival = await Intake(files, await destination_after(files, key, before, options)).file(Content(data), mtime_ns)
+    arrival = await files.intake(await files.destination_after(key, before, options)).file(Content(data), mtime_ns)
 
     def decide(view: KeyView) -> Edit:
         _check_same(view, seen)
         return Edit()
 
     try:
-        changed = await connection.commits.submit(files, Change(key, decide, arrival, expected is not None))
+        changed = await connection.commits.submit(files.catalog, Change(key, decide, arrival, expected is not None))
     except ChangedError:
         return None
     assert changed.version is not None
-    return stored_file_of(Stored.of(changed.version, arrival.durable, changed.known_by, new_bytes=arrival.new_bytes))
+    return stored_file_of(
+        Stored.of(changed.version, arrival.claim.durable, changed.known_by, new_bytes=arrival.new_bytes)
+    )
 
 
 async def remove_plainly(connection: HomeConnection, key: str, expected: Expected | None) -> RemovedFile | None:
@@ -66,7 +67,7 @@ async def remove_plainly(connection: HomeConnection, key: str, expected: Expecte
 
     files = connection.files()
     try:
-        await connection.commits.submit(files, Change(key, decide))
+        await connection.commits.submit(files.catalog, Change(key, decide))
     except ChangedError:
         return None
     await files.journal.forget([key])

@@ -13,14 +13,14 @@ from typing import Protocol
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from capsa.client.changes.findings import Findings
 from capsa.client.files.disk_paths import part_of, status_of
-from capsa.client.puts.attributes import AttributeReader
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.findings import Findings
-from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.mounts import Borders, Mounts, made_up_devices, own_devices
-from capsa.client.puts.sources import FileSource, Readable, StreamSource
-from capsa.client.puts.walk import Found, Select, folder_id, named_exactly, select_all, shown, walk
+from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.exclusions import Exclusions
+from capsa.client.scan.jobs import Job, Stored
+from capsa.client.scan.mounts import Borders, Mounts, made_up_devices, own_devices
+from capsa.client.scan.sources import FileSource, Readable, StreamSource
+from capsa.client.scan.walk import Found, Select, folder_id, named_exactly, select_all, shown, walk
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError, UsageError
 

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from capsa.api.home.settings import HomeSettings
-from capsa.api.schedule.processes import end_process, read_result, start_python
+from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.web.endpoint import was_opened_here
 from capsa.core.health.alarms import Alarm, AlarmEvent
 from capsa.core.text.advice import plain_message

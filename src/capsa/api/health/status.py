@@ -30,9 +30,10 @@ from capsa.api.results import (
 )
 from capsa.api.schedule.status import kept_folders, known_backups, watched_folders
 from capsa.client.catalog.current import ask_heads
-from capsa.core.control.status import AwayLine, BucketLine, CareReply
+from capsa.core.control.status import BucketLine, CareReply
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.text.times import moment
 
 

@@ -27,8 +27,8 @@ from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.spent import SpentIndex
+from capsa.client.commit.queue import CommitQueue
 from capsa.client.link import PATIENCE_SECONDS, HomeLink
-from capsa.client.writes.queue import CommitQueue
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, UnknownKindError
@@ -37,8 +37,8 @@ from capsa.runtime import flat_task_group
 
 if TYPE_CHECKING:
     from capsa.client.gets.reader import FileReader
+    from capsa.client.listings.snapshots import StoredSnapshot
     from capsa.client.puts.file_writer import Files
-    from capsa.client.snapshots.lookup import StoredSnapshot
     from capsa.core.members.roster import Roster
 
 SETTLE_SECONDS: Final = 5.0

@@ -8,12 +8,13 @@ from typing import Final, TypeAlias
 from capsa.api.home.running_node import attempts
 from capsa.client.link import HomeLink
 from capsa.core.control import status as q
+from capsa.core.members import named_nodes
 
 NodeStatus: TypeAlias = q.StatusReply
 NodeCare: TypeAlias = q.CareReply
 UnfinishedWork: TypeAlias = q.UnfinishedReply
 PeerLine: TypeAlias = q.PeerLine
-AwayLine: TypeAlias = q.AwayLine
+AwayLine: TypeAlias = named_nodes.AwayLine
 NodeTransfers: TypeAlias = q.NodeTransfers
 
 

@@ -12,8 +12,8 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_unfinished, looks
 from capsa.client.batches import abatched
 from capsa.client.copies.counts import BATCH_MAX
-from capsa.client.copies.offload import ask_room
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.listings.snapshots import read_snapshots
+from capsa.client.needs.offload import ask_room
 from capsa.client.snapshots.series import newest_first
 from capsa.core.ids import NodeId
 

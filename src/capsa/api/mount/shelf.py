@@ -9,7 +9,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.mount.stats import Scope
 from capsa.api.restore.choice import rank_backups, with_later_files
 from capsa.api.view.tree import Tree
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshots
 from capsa.core.snapshots.folder_names import LATEST, name_folders, name_links
 from capsa.core.snapshots.selector import select_snapshots
 

@@ -11,8 +11,8 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.view.tree import Item
+from capsa.client.encode.intake import FILE_MODE, FOLDER_MODE
 from capsa.client.files.accounts import Accounts
-from capsa.client.writes.intake import FILE_MODE, FOLDER_MODE
 from capsa.core.catalog.notes import attributes_of, read_attributes
 from capsa.core.files.attributes import ACCESS_ACL, DEFAULT_ACL, Account, Attributes, Tag, renumbered
 from capsa.core.files.filenames import unspell

@@ -23,13 +23,12 @@ from capsa.api.mount.walk import Listing, Walk
 from capsa.api.mount.watchdog import Watchdog
 from capsa.api.view.tree import Item, Tree
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.puts.metadata import RootReader
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import incomplete
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, last_part
-from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX, Kind, Root
+from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root
 from capsa.core.snapshots.folder_names import LATEST
 from capsa.errors import CapsaError, IncompleteError
 from capsa.runtime import flat_task_group
@@ -82,7 +81,7 @@ class Volume:
         self._connection = connection
         self._time = asyncio.get_running_loop().time
         self._reader = connection.reader(listed=True, workers=connection.file_workers)
-        self._roots = RootReader(connection.link, workers=connection.workers, shape=DEFAULT_SHAPE)
+        self._roots = connection.files().roots
         self._stats = Stats()
         self.spans = SpanCache(self._reader, tasks)
         self.watchdog = Watchdog(connection)

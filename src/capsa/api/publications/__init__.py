@@ -1,4 +1,4 @@
-"""What other members may read: published `folders`, their `renewal` after each change, and `sharing` by a cap.
+"""What other members may read: published `folders`, and their `renewal` after each change.
 
-May use, of the packages beside it: `catalog`, `home`, `snapshots`.
+May use, of the packages beside it: `home`, `snapshots`.
 """

@@ -9,8 +9,8 @@ from msgspec.structs import asdict
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.client.listings.publications import read_publications
 from capsa.client.members import read_roster
-from capsa.client.publications.lookup import read_publications
 from capsa.client.publications.publisher import Publisher
 from capsa.client.publications.reader import (
     SIGN,

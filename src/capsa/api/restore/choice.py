@@ -21,9 +21,15 @@ from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.files.blocks import block_ids, unless_unreadable
 from capsa.client.gets.order import selected
 from capsa.client.link import HomeLink
+from capsa.client.listings.patch import current_of
+from capsa.client.listings.snapshots import (
+    StoredSnapshot,
+    UnreadableSnapshot,
+    open_entries,
+    open_remains,
+    open_snapshot,
+)
 from capsa.client.snapshots.checkpoints import current_at, read_checkpoint
-from capsa.client.snapshots.listings import current_of
-from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_entries, open_remains, open_snapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.client.snapshots.settings import read_settings_records
 from capsa.core.catalog.branches import writer_of

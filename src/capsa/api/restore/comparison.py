@@ -23,11 +23,11 @@ from capsa.client.batches import abatched
 from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.gets.order import hard_link_identity
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
-from capsa.client.puts.attributes import AttributeReader
-from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
-from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.mounts import CACHE_TAG, Mounts
-from capsa.client.puts.walk import Skipped, find_tag, job_at, walk
+from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
+from capsa.client.scan.jobs import Job, Stored
+from capsa.client.scan.mounts import CACHE_TAG, Mounts
+from capsa.client.scan.walk import Skipped, find_tag, job_at, walk
 from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes

@@ -10,7 +10,7 @@ from typing import Any
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.order import selected
-from capsa.client.puts.exclusions import NO_RULES, Exclusions, Rules
+from capsa.client.scan.exclusions import NO_RULES, Exclusions, Rules
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import plain

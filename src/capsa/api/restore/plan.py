@@ -20,7 +20,7 @@ from capsa.api.snapshots.point_in_time import When, look_back
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.order import Order, selected
-from capsa.client.snapshots.lookup import StoredSnapshot, open_remains, open_snapshot, read_forgotten
+from capsa.client.listings.snapshots import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.files.filenames import plain

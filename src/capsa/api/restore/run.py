@@ -41,9 +41,9 @@ from capsa.client.gets.opened_folders import OpenedFolders
 from capsa.client.gets.order import Comparison
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
 from capsa.client.gets.target_tree import TargetTree, is_missing_itself
-from capsa.client.puts.attributes import AttributeReader
-from capsa.client.puts.jobs import Job, Progress, PutOptions, ignore_progress
-from capsa.client.puts.walk import job_at, shown
+from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.jobs import Job, Progress, PutOptions, ignore_progress
+from capsa.client.scan.walk import job_at, shown
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.filenames import spell_exactly
 from capsa.core.files.names import SEPARATOR, folders_of, last_part

@@ -13,7 +13,7 @@ from capsa.api.keywords import check_keywords
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary, plan_restore
 from capsa.api.restore.tally import Report, RestoreTally
 from capsa.client.gets.reader import Writable
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.errors import CapsaError, UnreachableError, UsageError
 
 

@@ -18,14 +18,14 @@ from capsa.client.catalog.recovery import OWN_FILES
 from capsa.client.gets.order import Wanted, selected
 from capsa.client.gets.prefetch import Prefetcher
 from capsa.client.gets.spool import Spooled
-from capsa.client.puts.walk import shown
+from capsa.client.scan.walk import shown
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap
 from capsa.core.control.catalog import Gather, Gathered
-from capsa.core.control.status import NamedNode
 from capsa.core.control.visits import Presence, TellPresence
 from capsa.core.files.restore_paths import PART_SUFFIX, Selection
 from capsa.core.ids import block_id, format_id
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join

@@ -30,7 +30,7 @@ from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.snapshots.settings import (
     find_recorded,
     is_record_released,

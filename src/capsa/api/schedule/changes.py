@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.schedule.processes import end_process, start_python
+from capsa.api.processes import end_process, start_python
 from capsa.core.schedule import Pace
 from capsa.errors import CapsaError
 

@@ -34,9 +34,9 @@ from capsa.api.schedule.run import check_first_run, run_of
 from capsa.api.schedule.status import read_records, write_records
 from capsa.api.snapshots.notes import is_taken, lock_of, snapshots_turn
 from capsa.client.files.disk_paths import part_of, status_of
-from capsa.client.puts.exclude_files import read_exclude_files
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.exclude_files import read_exclude_files
+from capsa.client.scan.exclusions import Exclusions
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.names import typed_new_key

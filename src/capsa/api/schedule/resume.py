@@ -63,8 +63,8 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import status_of
 from capsa.client.gets.order import Order, selected
 from capsa.client.gets.target_tree import is_missing_itself
-from capsa.client.puts.exclude_files import MISSING_HINT
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
+from capsa.client.scan.exclude_files import MISSING_HINT
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete

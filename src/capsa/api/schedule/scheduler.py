@@ -18,9 +18,9 @@ from msgspec.structs import replace
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import link_to_node
 from capsa.api.keystore.unlock import ask_how_long
+from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
-from capsa.api.schedule.processes import end_process, read_result, start_python
 from capsa.api.schedule.status import KeptRecords, is_requested, read_records, take_request, write_records
 from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.core.schedule import (

@@ -9,15 +9,15 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.copies.compaction import preview_compaction
+from capsa.api.copies.compaction import estimate_compactable
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_care, ask_status
 from capsa.api.members.network import ask_balance
 from capsa.client.batches import abatched
 from capsa.client.files.blocks import unless_unreadable
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.search.index import NameIndex
-from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.files.names import nothing_under
@@ -115,7 +115,7 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
                 found = replace(found, removed=share.size, removed_until=moment(share.until))
     if not selection.key:
         with unless_unreadable():
-            found = replace(found, compactable=(await preview_compaction(connection)).freed)
+            found = replace(found, compactable=await estimate_compactable(connection))
     if selection.key or (balance := await ask_balance(connection)).here is None:
         return found
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)

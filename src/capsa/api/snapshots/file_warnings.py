@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.core.files.names import lies_in
 from capsa.core.health.diagnosis.findings import Finding, Level

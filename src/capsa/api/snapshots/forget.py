@@ -17,12 +17,12 @@ from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadabl
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.copies.replication import glance_at_summary, wait_for_census
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by, superseded
 from capsa.client.snapshots.forget import NOT_FORGOTTEN
-from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
-from capsa.client.snapshots.pages import ListingPages
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings

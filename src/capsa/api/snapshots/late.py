@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.snapshots.series import newest_first
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.snapshots.selector import ID_SHOWN

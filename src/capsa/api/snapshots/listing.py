@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import grade_snapshots
-from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.core.files.names import Spellings
 from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED

@@ -15,7 +15,7 @@ from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadabl
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import Contents
-from capsa.client.snapshots.lookup import open_snapshots
+from capsa.client.listings.snapshots import open_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange

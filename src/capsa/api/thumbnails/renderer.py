@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.home.connection import HomeConnection
-from capsa.api.schedule.processes import end_process, start_python
+from capsa.api.processes import end_process, start_python
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import Buffer
 from capsa.core.thumbnails.pictures import SIZE_MAX

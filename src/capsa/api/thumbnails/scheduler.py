@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from capsa.api.schedule.processes import end_process, read_result, start_python
+from capsa.api.processes import end_process, read_result, start_python
 from capsa.core.schedule import Run
 from capsa.errors import CapsaError
 

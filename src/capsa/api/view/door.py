@@ -21,8 +21,8 @@ from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
+from capsa.client.encode.intake import IntakeRoom
 from capsa.client.publications.reader import SIGN
-from capsa.client.writes.intake import IntakeRoom
 from capsa.core.access import AccessKey
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves

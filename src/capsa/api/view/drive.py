@@ -19,11 +19,10 @@ from capsa.api.view.objects import ObjectView
 from capsa.api.view.tree import Children, Item, Tree
 from capsa.client.bin.listing import removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
-from capsa.client.catalog.versions import version_id
-from capsa.client.catalog.writer import ClashError, Expected, NoHolderError, is_alone
-from capsa.client.puts.jobs import PutOptions, check_put_key, ignore_progress
-from capsa.client.writes.group import Arrival, Change
-from capsa.client.writes.intake import Intake, Observer, destination_after
+from capsa.client.catalog.versions import Expected, version_id
+from capsa.client.commit.changes import Change, ClashError, NoHolderError, is_alone
+from capsa.client.encode.intake import Observer
+from capsa.client.scan.jobs import PutOptions, check_put_key, ignore_progress
 from capsa.core.access import DeniedError, Right
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -127,8 +126,8 @@ class DriveView:
         view = self._view
         await self.check_write(key)
         before = await view.sight.contents.look_up(key)
-        to = await destination_after(view.sight.files, key, before.current or before.hidden, PutOptions())
-        intake = Intake(view.sight.files, to, view.room)
+        to = await view.sight.files.destination_after(key, before.current or before.hidden, PutOptions())
+        intake = view.sight.files.intake(to, view.room)
         try:
             content = await intake.take(self.guard.while_valid(pieces), observe)
             finish()
@@ -139,7 +138,7 @@ class DriveView:
             await intake.give_up()
             raise
         labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
-        self._label(arrival, labels, properties_of(Item(key, before.current)))
+        arrival.entry = self._labelled(arrival.entry, labels, properties_of(Item(key, before.current)))
 
         def decide(now: KeyView) -> Edit:
             if now.current is not None and now.current.kind is Kind.FOLDER:
@@ -173,9 +172,9 @@ class DriveView:
         is_own = Right.DELETE in self.guard.key.rights or self._saves.writer_of(item.key) == self.guard.key.id
         renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
-        self._label(Arrival(version), labels, properties)  # refuse too many before anything is claimed
-        new = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
-        self._label(arrival := Arrival(new.entry, durable=new.durable), labels, properties, stored)
+        self._labelled(version, labels, properties)  # refuse too many before anything is claimed
+        arrival = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
+        arrival.entry = self._labelled(arrival.entry, labels, properties, stored)
 
         def decide(now: KeyView) -> Edit:
             if now.current != version:
@@ -187,9 +186,9 @@ class DriveView:
     async def _add_folder(self, key: str, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
         sight = self._view.sight
         before = await sight.contents.look_up(key)
-        intake = Intake(sight.files, await destination_after(sight.files, key, None, PutOptions()))
+        intake = sight.files.intake(await sight.files.destination_after(key, None, PutOptions()))
         arrival = intake.folder(self._own_time(before, mtime_ns))
-        self._label(arrival, Labels(rules=await sight.rules_of(key)), properties)
+        arrival.entry = self._labelled(arrival.entry, Labels(rules=await sight.rules_of(key)), properties)
 
         def decide(now: KeyView) -> Edit:
             if now.current is not None and now.current.kind is not Kind.FOLDER:
@@ -206,11 +205,11 @@ class DriveView:
             wanted += 1
         return nearest_mtime(wanted)
 
-    def _label(
-        self, arrival: Arrival, labels: Labels, properties: Mapping[str, str], stored: int | None = None
-    ) -> None:
+    def _labelled(
+        self, version: VersionEntry, labels: Labels, properties: Mapping[str, str], stored: int | None = None
+    ) -> VersionEntry:
         filing = Filing(int(self._view.now) if stored is None else stored, tuple(properties.items()))
-        arrival.entry = with_labels(arrival.entry, replace(labels, filing=filing, replaceable=False, renewal=None))
+        return with_labels(version, replace(labels, filing=filing, replaceable=False, renewal=None))
 
     def _is_fresh(self, version: VersionEntry) -> bool:
         filing = labels_of(version).filing

@@ -18,9 +18,8 @@ from capsa.api.files.put import NewFile, PutArguments, make_put_options
 from capsa.api.results import CopiedFile, FailedFile, File, Listing, RemovedFile, StoredFile, Version
 from capsa.api.view.guard import Guard, Look, Sight
 from capsa.client.batches import map_concurrently
-from capsa.client.catalog.versions import version_id
-from capsa.client.catalog.writer import UNPLACED, Expected
-from capsa.client.writes.group import Change
+from capsa.client.catalog.versions import Expected, version_id
+from capsa.client.commit.changes import UNPLACED, Change
 from capsa.core.access import DeniedError, Right
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.labels import labels_of
@@ -200,7 +199,7 @@ async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: 
         return Edit(marker=marker) if view.current else Edit()
 
     async def hide_one(one: str) -> RemovedFile:
-        await connection.commits.submit(files, Change(one, decide, has_condition=expected is not None))
+        await connection.commits.submit(files.catalog, Change(one, decide, has_condition=expected is not None))
         return RemovedFile(one, 0, 0)
 
     keys = [view.key async for view in sight.contents.scan(Selection(key).prefix)] if recursive else []

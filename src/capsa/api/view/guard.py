@@ -12,8 +12,8 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import SETTINGS_FILE, settings_or_defaults
 from capsa.api.view.access_keys import AccessKeys
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.listings.snapshots import FOLDER, read_snapshots
 from capsa.client.puts.file_writer import Files
-from capsa.client.snapshots.lookup import FOLDER, read_snapshots
 from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import KeyRange, count_entries

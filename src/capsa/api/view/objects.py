@@ -16,10 +16,9 @@ from msgspec.structs import replace
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.view.guard import Guard, Look, Sight
-from capsa.client.catalog.writer import UNPLACED, ClashError
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.writes.group import Arrival, Change, Changed
-from capsa.client.writes.intake import Content, Destination, Intake, IntakeRoom, Observer, destination_after
+from capsa.client.commit.changes import UNPLACED, Arrival, Change, Changed, ClashError
+from capsa.client.encode.intake import Content, Destination, Intake, IntakeRoom, Observer
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right
 from capsa.core.catalog import histories
 from capsa.core.catalog.entries import VersionEntry
@@ -159,7 +158,7 @@ class ObjectView:
         view = await self.sight.contents.look_up(key)
         _check_target(view, name, condition)
         files = self.sight.files
-        return await destination_after(files, key, view.current, PutOptions(retain_until=retain_until))
+        return await files.destination_after(key, view.current, PutOptions(retain_until=retain_until))
 
     async def write(
         self,
@@ -177,7 +176,7 @@ class ObjectView:
         stays as it was.
         """
         to = await self.with_default_retention(name, await self.destination(name, retain_until, condition))
-        intake = Intake(self.sight.files, to, self.room)
+        intake = self.sight.files.intake(to, self.room)
         try:
             content = await intake.take(pieces, observe)
             arrival = await self.arrive(name, intake, to, content, finish())
@@ -213,8 +212,8 @@ class ObjectView:
         mover = self.sight.files.mover
         labels = await self._labelled(name, labels, private=labels_of(source).may_be_private)
         source = with_labels(replace(source, copies=max(source.copies, to.copies)), labels)
-        new = await mover.duplicate(source, to.key, self.room.unique_time(self.now), to.retain_until)
-        return await self.record(name, Arrival(new.entry, durable=new.durable), condition)
+        arrival = await mover.duplicate(source, to.key, self.room.unique_time(self.now), to.retain_until)
+        return await self.record(name, arrival, condition)
 
     async def record(self, name: str, arrival: Arrival, condition: Condition | None) -> VersionEntry:
         """Add a version that has arrived to the catalog."""
@@ -238,21 +237,21 @@ class ObjectView:
         before = await self.sight.contents.look_up(version.key)
         histories.place_of_renewal(before, version, 0)  # refuse before anything is retained
         mover, formers = self.sight.files.mover, former_roots(before, version)
-        new = await mover.duplicate(version, version.key, version.mtime_ns, until, formers)
-        entry = new.entry
+        arrival = await mover.duplicate(version, version.key, version.mtime_ns, until, formers)
         if labels is not NO_LABELS or not attributes_of(version):  # the attributes of a file matter more than its id
-            entry = with_labels(entry, replace(labels, renewal=(entry.claim, lasting_id(version, labels))))
+            renewal = arrival.claim.id, lasting_id(version, labels)
+            arrival.entry = with_labels(arrival.entry, replace(labels, renewal=renewal))
 
         def decide(view: KeyView) -> Edit:
             if version not in view.versions:
                 raise ChangedError(f"{version.key} was changed meanwhile.", "Try again.")
             return Edit(renews=version)
 
-        await self.submit(Change(version.key, decide, Arrival(entry, durable=new.durable), needs_holder=True))
+        await self.submit(Change(version.key, decide, arrival, needs_holder=True))
 
     async def submit(self, change: Change) -> Changed:
         """Record a change that was checked."""
-        return await self.sight.connection.commits.submit(self.sight.files, change)
+        return await self.sight.connection.commits.submit(self.sight.files.catalog, change)
 
     async def _check_write(self, name: str, retain_until: int) -> str:
         key = key_of_name(name)

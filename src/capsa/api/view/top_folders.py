@@ -8,9 +8,8 @@ from contextlib import asynccontextmanager, suppress
 from msgspec import Struct
 
 from capsa.api.view.objects import NoFolderError, ObjectView
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.writes.group import Change
-from capsa.client.writes.intake import Intake, destination_after
+from capsa.client.commit.changes import Change
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right, is_reserved
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, history_of
@@ -120,7 +119,7 @@ async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]
 
 async def _write_rules(view: ObjectView, key: str, before: VersionEntry | None, rules: FolderRules) -> None:
     files = view.sight.files
-    intake = Intake(files, await destination_after(files, key, None, PutOptions()))
+    intake = files.intake(await files.destination_after(key, None, PutOptions()))
     arrival = intake.folder(before.mtime_ns if before else view.room.unique_time(view.now))
     arrival.entry = with_labels(arrival.entry, Labels(rules=rules))
 

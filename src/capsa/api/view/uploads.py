@@ -21,8 +21,8 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.view.objects import Condition, ObjectView
 from capsa.client.batches import map_concurrently
+from capsa.client.encode.intake import Content, Destination, Observer
 from capsa.client.files.media import HEAD_SIZE
-from capsa.client.writes.intake import Content, Destination, Intake, Observer
 from capsa.core.access import DeniedError, Right
 from capsa.core.batches import BATCH_MAX, batched
 from capsa.core.catalog.entries import VersionEntry
@@ -161,7 +161,7 @@ class Uploads:
         await view.guard.check_change(view.sight, key := key_of_name(record.name), Right.ADD)
         to = Destination(key, upload.claim, record.copies, record.secret)
         try:
-            chunks = await Intake(view.sight.files, to, view.room).take_part(pieces, observe)
+            chunks = await view.sight.files.intake(to, view.room).take_part(pieces, observe)
         except CapsaError:
             await self.find(view, record.name, upload.id)  # the node takes no blocks of one that was aborted
             raise
@@ -191,7 +191,7 @@ class Uploads:
             new = await view.destination(record.name, 0, condition)
             to = Destination(new.key, new.claim, record.copies, record.secret, record.retain_until)
             to = await view.with_default_retention(record.name, to)
-            intake = Intake(view.sight.files, to, view.room)
+            intake = view.sight.files.intake(to, view.room)
             try:
                 arrival = await view.arrive(
                     record.name, intake, to, await _content(connection, progress, parts), labels

@@ -15,21 +15,19 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.catalog.folders import folders_around
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder, Replaced
-from capsa.client.catalog.removal import removal_entries
-from capsa.client.catalog.writer import Catalog, NewVersion
-from capsa.client.copies.counts import ask_copies
+from capsa.client.claim.signer import OpenClaim, PartBuilder
+from capsa.client.commit.changes import Arrival
+from capsa.client.commit.folders import folders_around
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.commit.writer import Catalog
 from capsa.client.files.blocks import BlockInfo, blocks_of
-from capsa.client.puts.jobs import Progress, Stored, ignore_progress
-from capsa.client.puts.journal import Journal
+from capsa.client.scan.jobs import Progress, Stored, ignore_progress
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import Entry, VersionEntry
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import as_another, with_packing
 from capsa.core.catalog.view import KeyView
-from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
@@ -56,22 +54,22 @@ class RestoreRequest(Struct, frozen=True):
 class PendingRestore(Struct):
     """A version that is being restored.
 
-    `item` has the blocks that no part claims yet; `parts` and `durable` count the parts that were signed and their
-    copies. `fetched` counts the bytes of blocks that came from other nodes. With `further` it is added beside other
-    versions of its key, with `new_metadata` even beside one with the same bytes.
+    `fetched` counts the bytes of blocks that came from other nodes. With `further` it is added beside other versions of
+    its key, with `new_metadata` even beside one with the same bytes.
     """
 
     version: VersionEntry
     key: str
-    claim: ClaimId
-    retain_until: int
+    claim: OpenClaim
     fetched: int = 0
-    item: ClaimItem | None = None
-    parts: int = 0
-    durable: int = COPIES_MAX + 1
     error: CapsaError | None = None
     further: bool = False
     new_metadata: bool = False
+
+    @property
+    def entry(self) -> VersionEntry:
+        """Return the new version."""
+        return as_another(self.version, self.key, self.claim.id, self.claim.retain_until)
 
     @property
     def root(self) -> BlockId:
@@ -103,14 +101,13 @@ class _IncompleteError(CapsaError):
 class BinRestorer:
     """Restores removed versions through the home's node."""
 
-    def __init__(self, recorder: Recorder, catalog: Catalog, journal: Journal, *, shape: Shape = DEFAULT_SHAPE) -> None:
-        self._recorder = recorder
+    def __init__(self, catalog: Catalog, *, shape: Shape = DEFAULT_SHAPE) -> None:
+        self._recorder = recorder = catalog.recorder
         self._link = recorder.link
-        self._home = recorder.owner.device
         self._signer = recorder.signer
         self._clock = recorder.clock
         self._catalog = catalog
-        self._journal = journal
+        self._journal = catalog.journal
         self._shape = shape
 
     async def restore(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
@@ -156,7 +153,9 @@ class BinRestorer:
     async def fetch(self, versions: Sequence[VersionEntry], progress: Progress) -> None:
         """Bring home all blocks of these versions that can be had. Without a claim they stay for some days."""
         claim = self._recorder.new_claim()
-        await self._gather_all([PendingRestore(one, one.key, claim, 0) for one in versions], progress)
+        await self._gather_all(
+            [PendingRestore(one, one.key, OpenClaim(claim, one.copies)) for one in versions], progress
+        )
 
     async def _try_to_restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
         for _ in range(_TRIES - 1):
@@ -185,7 +184,7 @@ class BinRestorer:
             if (refusal := _refusal(one, key_statuses[one.key])) is not None:
                 outcomes[one.key] = Stored(one.key, error=refusal)
             elif current is not None:
-                outcomes[one.key] = await self._describe(current)
+                [outcomes[one.key]] = await self._catalog.describe([current])
             else:
                 returning.append(one)
         if returning:
@@ -202,7 +201,7 @@ class BinRestorer:
         restoring = []
         for one, claim in zip(wanted, claims, strict=True):
             until = one.version.retain_until if one.version.retain_until > self._clock.now() else 0
-            restoring.append(PendingRestore(one.version, one.key, claim, until))
+            restoring.append(PendingRestore(one.version, one.key, OpenClaim(claim, one.version.copies, until)))
         return restoring
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
@@ -213,11 +212,6 @@ class BinRestorer:
         whole = await self._claim_all(restoring, progress)
         failed = [Stored(one.key, error=one.error) for one in restoring if one.error is not None]
         return [*failed, *(await self._record(whole) if whole else ())]
-
-    async def _describe(self, version: VersionEntry) -> Stored:
-        """Return the outcome for a key that has the same bytes already."""
-        [now] = await ask_copies(self._link, [version], home=self._home)
-        return Stored.kept(version, now)
 
     # --- all blocks to the home
 
@@ -234,13 +228,13 @@ class BinRestorer:
             sharing.setdefault(one.root, []).append(one)
         for groups in batched(sharing.values(), TAKEN_BACK_MAX):
             firsts = [group[0] for group in groups]
-            reply = await self._take_back(firsts[0].claim, [BlockInfo(one.root, 0) for one in firsts], firsts)
+            reply = await self._take_back(firsts[0].claim.id, [BlockInfo(one.root, 0) for one in firsts], firsts)
             for index, (group, size) in enumerate(zip(groups, reply.sizes, strict=True)):
                 for one in group:
                     if not size:
                         one.lacks(BlockInfo(one.root, 0), lost=index in reply.lost)
                         continue
-                    one.item = ClaimItem(one.claim, one.version.copies, one.retain_until, (one.root,), (size,))
+                    one.claim.unsigned = [(one.root, size)]
                     progress(one.version.size)
 
     async def _gather(self, one: PendingRestore, progress: Progress) -> None:
@@ -249,13 +243,13 @@ class BinRestorer:
 
         async def take(infos: Sequence[BlockInfo]) -> None:
             try:
-                await self._take_back(one.claim, infos, [one] * len(infos))
+                await self._take_back(one.claim.id, infos, [one] * len(infos))
             finally:
                 slots.release()
             progress(sum(info.stop - info.start for info in infos))
 
         async def fetch(block: BlockId) -> memoryview:
-            await self._take_back(one.claim, [BlockInfo(block, 0)], [one])
+            await self._take_back(one.claim.id, [BlockInfo(block, 0)], [one])
             if one.error is not None:
                 raise _IncompleteError("")
             return await self._link.fetch(block)
@@ -295,51 +289,31 @@ class BinRestorer:
 
     # --- a claim and an entry
 
-    async def _claim(self, one: PendingRestore) -> None:
-        """Sign the parts of a claim, except the last, which is signed with those of others."""
-        ids: list[BlockId] = []
-        sizes: list[int] = []
-
-        def item() -> ClaimItem:
-            return ClaimItem(one.claim, one.version.copies, one.retain_until, tuple(ids), tuple(sizes))
-
-        async with aclosing(blocks_of(one.version.cap, self._link.fetch, self._shape)) as infos:
-            async for info in infos:
-                if len(ids) == PART_BLOCKS_MAX:
-                    one.durable = min(one.durable, *(await self._signer.commit(one.parts, [item()])))
-                    one.parts += 1
-                    ids, sizes = [], []
-                ids.append(info.block)
-                sizes.append(info.size)
-        one.item = item()
-
     async def _claim_all(self, restoring: Sequence[PendingRestore], progress: Progress) -> list[PendingRestore]:
         """Bring versions home, and claim those that are whole; return these."""
         await self._gather_all(restoring, progress)
-        whole = [one for one in restoring if one.error is None]
+        whole, parts = [one for one in restoring if one.error is None], PartBuilder(self._signer.commit)
         for one in whole:
-            if one.item is None:
-                await self._claim(one)
-        if items := [one.item for one in whole if one.item is not None]:
-            counts = await self._signer.commit_all(items, number=max(one.parts for one in whole))
-            for one, count in zip(whole, counts, strict=True):
-                one.durable = min(one.durable, count)
+            if one.claim.unsigned:
+                await parts.add(one.claim, one.claim.unsigned)
+            else:
+                await parts.add_all(one.claim, blocks_of(one.version.cap, self._link.fetch, self._shape))
+        await parts.finish()
         return whole
 
     async def _record(self, restoring: Sequence[PendingRestore]) -> list[Stored]:
-        added = await self._catalog.add([_as_new(one) for one in restoring])
-        stored = []
-        for one in restoring:
-            entered = added.entries[one.key]
-            if isinstance(entered, RefusedError):
-                stored.append(Stored(one.key, error=RefusedError(entered.message, _AS)))
-            elif isinstance(entered, CapsaError):
-                stored.append(Stored(one.key, error=entered))
-            elif entered.claim != one.claim:  # another command stored the same bytes first
-                stored.append(await self._describe(entered))
-            else:
-                stored.append(Stored.of(entered, one.durable, added.known_by, new_bytes=one.fetched))
-        return stored
+        changes = [
+            self._catalog.put(
+                Arrival(one.entry, one.claim, one.fetched),
+                further=one.further or one.new_metadata,
+                new_metadata=one.new_metadata,
+            )
+            for one in restoring
+        ]
+        return [
+            replace(one, error=RefusedError(one.error.message, _AS)) if isinstance(one.error, RefusedError) else one
+            for one, _ in await self._catalog.add(changes)
+        ]
 
 
 async def _reinstate(
@@ -352,7 +326,7 @@ async def _reinstate(
     before, keys = transaction.before, [one.key for one in restoring]
     views, key_statuses = await before.look_up_all(keys), await before.survey(keys)
     before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))  # a thief may have set it back
-    entries, replaced, stored = list[Entry](), list[Replaced](), list[Stored]()
+    stored: list[Stored] = []
     added: list[tuple[VersionEntry, PendingRestore]] = []
     for one in restoring:
         if only_if is not None and not only_if(views[one.key], one.version):
@@ -361,18 +335,20 @@ async def _reinstate(
             error = RefusedError(f"{one.key} cannot be restored: {clash} is in the way.", "Move that, and try again.")
             stored.append(Stored(one.key, error=error))
             continue
-        entry = replace(_as_new(one).entry, dot=transaction.dot(len(entries)))
+        entry = one.entry
         there = (*views[one.key].versions, *views[one.key].metadata)
         twins = [other for other in there if other.lamport == entry.lamport and _is_twin(other, entry)]
         twins = [twin for twin in twins if twin.cap == entry.cap or not is_shared(views[one.key], twin)]
-        if twins and entry.packing and twins[0].id != one.claim:
+        if twins and entry.packing and twins[0].id != entry.claim:
             entry = with_packing(entry, replace(entry.packing, first=twins[0].id))
-        if all(twin.claim != one.claim for twin in twins):  # else the node went away before it could answer
-            entries += [entry, *removal_entries(transaction, len(entries) + 1, one.key, twins)]
-            replaced += [Replaced(twin.claim, one.claim) for twin in twins]
+        if all(twin.claim != entry.claim for twin in twins):  # else the node went away before it could answer
+            entry = transaction.add_version(entry, entry.lamport)
+            transaction.remove(one.key, twins, release=False)
+            for twin in twins:
+                transaction.replace_claim(twin.claim, entry.claim)
         added.append((entry, one))
-    known_by = (await transaction.publish(entries, superseded=replaced, renewing=True)).known_by if entries else None
-    return stored + [Stored.of(entry, one.durable, known_by, new_bytes=one.fetched) for entry, one in added]
+    known_by = spread.known_by if (spread := await transaction.publish(renewing=True)) else None
+    return stored + [Stored.of(entry, one.claim.durable, known_by, new_bytes=one.fetched) for entry, one in added]
 
 
 def _is_twin(one: VersionEntry, other: VersionEntry) -> bool:
@@ -391,8 +367,3 @@ def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
     if current is None or (current.kind, current.size, current.digest) == (version.kind, version.size, version.digest):
         return None
     return RefusedError(f"{one.key} cannot be restored: other content is stored under this key now.", _AS)
-
-
-def _as_new(one: PendingRestore) -> NewVersion:
-    entry = as_another(one.version, one.key, one.claim, one.retain_until)
-    return NewVersion(entry, one.durable, further=one.further or one.new_metadata, new_metadata=one.new_metadata)

@@ -1,4 +1,6 @@
-"""The owner's catalog: read it (`current`, `contents`), add to it (`writer`, `recorder`), and remove from it.
+"""Read the owner's catalog: `current` finds its heads, and `contents` reads its trees.
 
-May use, of the packages beside it: `copies`, `puts`.
+`capsa.client.commit` writes it.
+
+May use, of the packages beside it: none.
 """

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Callable, Iterable
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
@@ -21,6 +21,9 @@ ID_LENGTH_MIN: Final = 10
 _NUMBER_LENGTH_MAX: Final = 9
 _BIN: Final = "'capsa bin list'"
 _SEE_BIN: Final = f"See {_BIN} for what was removed."
+
+Expected: TypeAlias = Callable[[str | None], bool]
+"""Whether a key may hold what it does before a version is added: called with the id of its version, None if none."""
 
 
 class Numbered(Struct, frozen=True):

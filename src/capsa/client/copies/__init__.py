@@ -1,7 +1,7 @@
 """Copies of the owner's files.
 
-`counts` is quick, and asks the home's node; `verification` has the members prove all blocks. `offload` frees this home
-of its own copy. `replication` checks that one claim can take the place of another.
+`counts` is quick, and asks the home's node; `verification` has the members prove all blocks. `replication` checks that
+one claim can take the place of another.
 
-May use, of the packages beside it: `catalog`, `files`, `snapshots`.
+May use, of the packages beside it: `catalog`, `files`.
 """

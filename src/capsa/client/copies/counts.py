@@ -19,9 +19,10 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout
-from capsa.core.control.status import AwayLine, Holders, HoldersReply, Unfinished, UnfinishedReply
+from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.named_nodes import AwayLine
 from capsa.errors import UnknownKindError
 
 BATCH_MAX: Final = 1024

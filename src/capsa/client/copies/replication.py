@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from itertools import islice
 from typing import Final
+
+from msgspec import Struct
 
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.control.catalog import FindReleased, ReleasedFound
+from capsa.core.control.claims import ClaimBlocks, TellBlocks
 from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.grades import Grade, GradeClaims, Grades, GradeSummary, Replication, SummarizeGrades, grade_own
 from capsa.core.copies.redundancy import CopyStatus
-from capsa.core.ids import ClaimId
+from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError
 
@@ -88,3 +92,27 @@ async def do_all_answer(link: HomeLink) -> bool:
     """Whether all other nodes answer, so that a block which none of them has is lost."""
     status = await link.ask(Status(), StatusReply)
     return not status.suspect and not status.gone
+
+
+class ToldBlocks(Struct, frozen=True):
+    """The ids and sizes of the blocks that one part has of the claim at a `place` among those that were asked for."""
+
+    place: int
+    blocks: Sequence[tuple[BlockId, int]] = ()
+    is_offloaded: bool = False
+    is_damaged: bool = False
+
+
+async def tell_blocks(link: HomeLink, claims: Sequence[ClaimId]) -> AsyncIterator[ToldBlocks]:
+    """Yield the blocks of up to `LIST_MAX` claims, as far as the home's node has their parts."""
+    part = first = 0
+    while True:
+        reply = await link.ask(TellBlocks(tuple(claims), part, first), ClaimBlocks)
+        blocks, offloaded = zip(map(BlockId, reply.ids), reply.sizes, strict=True), set(reply.offloaded)
+        for place, count in zip(reply.claims, reply.blocks, strict=True):
+            yield ToldBlocks(place, [*islice(blocks, count)], place in offloaded)
+        for place in reply.damaged:
+            yield ToldBlocks(place, is_damaged=True)
+        if not (part := reply.part):
+            return
+        first = reply.first

@@ -17,11 +17,11 @@ from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.copies import DEEP_MAX, Finding, Verified, Verify, VerifyBlocks
-from capsa.core.control.status import AwayLine
 from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 

@@ -1,4 +1,4 @@
 """A drill: the `trial` of a recovery, over a `link` that asks only the other members.
 
-May use, of the packages beside it: `catalog`, `copies`, `gets`, `needs`, `puts`, `snapshots`.
+May use, of the packages beside it: `catalog`, `copies`, `gets`, `listings`, `needs`, `scan`.
 """

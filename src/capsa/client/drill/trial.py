@@ -21,9 +21,9 @@ from capsa.client.copies.verification import CopyVerifier
 from capsa.client.drill.link import DrillLink, Turn
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
+from capsa.client.listings.snapshots import FOLDER
 from capsa.client.needs.walk import NeededData
-from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.client.snapshots.lookup import FOLDER
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
 from capsa.core.catalog.scan import KeyRange

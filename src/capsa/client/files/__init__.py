@@ -1,4 +1,4 @@
-"""What puts and gets share (`blocks` of a version, `media` types, `disk_paths`, the `mount_table`), and `moves`.
+"""What puts and gets share: the `blocks` of a version, `media` types, `disk_paths`, and the `mount_table`.
 
-May use, of the packages beside it: `catalog`, `copies`, `puts`.
+May use, of the packages beside it: none.
 """

@@ -2,5 +2,5 @@
 
 Both write a `target_file`. A restore follows an `order`, and writes one `batch` after the other into a `target_tree`.
 
-May use, of the packages beside it: `catalog`, `files`, `puts`.
+May use, of the packages beside it: `catalog`, `claim`, `files`, `scan`.
 """

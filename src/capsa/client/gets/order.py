@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.attributes import AttributeRules
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.disk_names import DiskNames, exact_names, full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes

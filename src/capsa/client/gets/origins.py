@@ -14,10 +14,10 @@ from pathlib import Path
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
+from capsa.client.claim.journal import Journal, Origin
 from capsa.client.files.disk_paths import part_of
 from capsa.client.gets.order import Order, Restored, selected
-from capsa.client.puts.journal import Journal, Origin
-from capsa.client.puts.mounts import Mounts
+from capsa.client.scan.mounts import Mounts
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import NodeId

@@ -17,7 +17,7 @@ from capsa.client.gets.blocks import PatientBlocks, PostponedError
 from capsa.client.gets.spool import Spool, Spooled
 from capsa.client.link import HomeLink
 from capsa.client.pack_cache import PackCache
-from capsa.client.puts.jobs import Progress
+from capsa.client.scan.jobs import Progress
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes

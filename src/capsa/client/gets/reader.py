@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from capsa.client.gets.blocks import BlockSource, PageCache
 from capsa.client.gets.target_file import PartFile
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encryption import padme

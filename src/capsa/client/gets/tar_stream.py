@@ -12,7 +12,7 @@ from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.attributes import PRIVILEGED
 from capsa.client.gets.order import hard_link_identity
 from capsa.client.gets.reader import FileReader, Writable, check_root
-from capsa.client.puts.jobs import Progress
+from capsa.client.scan.jobs import Progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.attributes import Attributes, is_privileged

@@ -13,8 +13,8 @@ from capsa.client.copies.forecast import prove_remains
 from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
+from capsa.client.listings.snapshots import StoredSnapshot, is_whole_record
 from capsa.client.needs.walk import Need, NeededData
-from capsa.client.snapshots.lookup import StoredSnapshot, is_whole_record
 from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done

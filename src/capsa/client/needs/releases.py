@@ -8,20 +8,24 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from itertools import islice
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.client.batches import abatched
-from capsa.client.copies.replication import ask_replication, find_irreplaceable, glance_at_summary, wait_for_census
+from capsa.client.copies.replication import (
+    ask_replication,
+    find_irreplaceable,
+    glance_at_summary,
+    tell_blocks,
+    wait_for_census,
+)
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.claims import is_page_claim
-from capsa.core.control.claims import ClaimBlocks, TellBlocks
 from capsa.core.files.caps import Cap
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
@@ -138,13 +142,6 @@ def _subjects_of(need: Need) -> Sequence[object]:
 
 async def _claimed_blocks(link: HomeLink, claims: Sequence[ClaimId]) -> AsyncIterator[tuple[ClaimId, bytes]]:
     for some in batched(claims, LIST_MAX):
-        part = first = 0
-        while True:
-            reply = await link.ask(TellBlocks(tuple(some), part, first), ClaimBlocks)
-            blocks = iter(reply.ids)
-            for place, count in zip(reply.claims, reply.blocks, strict=True):
-                for block in islice(blocks, count):
-                    yield some[place], block
-            part, first = reply.part, reply.first
-            if not part:
-                break
+        async for told in tell_blocks(link, some):
+            for block, _ in told.blocks:
+                yield some[told.place], block

@@ -15,14 +15,14 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.client.catalog.current import Branch, CurrentContents
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.recovery import hear_elsewhere
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
+from capsa.client.listings.patch import PUBLICATIONS, THUMBNAILS, Notes, lasting_batch
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import find_relied_on
 from capsa.client.needs.walk import NeededData
-from capsa.client.snapshots.listings import PUBLICATIONS, THUMBNAILS, Notes, lasting_batch
-from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import newest

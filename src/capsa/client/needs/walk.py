@@ -19,9 +19,9 @@ from msgspec import Struct
 
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.link import HomeLink
-from capsa.client.publications.lookup import read_publications
-from capsa.client.snapshots.lookup import FOLDER, StoredSnapshot, UnreadableSnapshot, fetch_small, read_snapshots
-from capsa.client.snapshots.pages import ListingPages
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.publications import read_publications
+from capsa.client.listings.snapshots import FOLDER, StoredSnapshot, UnreadableSnapshot, fetch_small, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange

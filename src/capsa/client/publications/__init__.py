@@ -1,4 +1,4 @@
 """Publications: folders that all members may read. `publisher` writes them, `reader` reads others'.
 
-May use, of the packages beside it: `catalog`, `copies`, `gets`, `snapshots`, `thumbnails`.
+May use, of the packages beside it: `catalog`, `commit`, `copies`, `gets`, `listings`, `thumbnails`.
 """

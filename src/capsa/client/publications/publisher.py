@@ -16,24 +16,25 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.catalog.recorder import Recorder
+from capsa.client.commit.recorder import Recorder
 from capsa.client.copies.replication import ask_replication
-from capsa.client.publications.lookup import read_publications
-from capsa.client.snapshots.listings import (
+from capsa.client.listings.patch import (
     PUBLICATIONS,
+    ListingPatch,
     Notes,
+    Versions,
     claims_in,
     current_in,
     find_changed,
     lasting_batch,
     new_claim_in,
     note_name,
-    store_written,
 )
+from capsa.client.listings.publications import read_publications
 from capsa.client.thumbnails.index import find_thumbnails, if_readable, open_indexes
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.pages import PageRef, Place
-from capsa.core.catalog.scan import KeyRanges
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.copies.grades import Grade
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import ClaimId
@@ -165,18 +166,21 @@ class Publisher:
         known = {block: page for block, page in known.items() if page.claim in own}
         new_claim, forms = partial(new_claim_in, self._recorder, self._batch), await self._recorder.forms()
         writer = ListingWriter(self._owner.keys.convergence, new_claim, known, compact=forms.for_members)
-        for span, leaf in spans_of(leaves):
-            if leaf and writer.at_cut and leaf.child.page.id in known and not changed.within(span):
-                writer.take_over(leaf.child)
-                continue
-            async for entries in current_in(contents, key, span):
+
+        async def current(keys: KeyRange) -> Versions:
+            nonlocal now_seen
+            async for entries in current_in(contents, key, keys):
                 if (thumbnails := await find_thumbnails(indexes, entries)) is None:
                     thumbnails, now_seen = {}, b""  # the next renewal looks again
-                for entry in entries:
-                    writer.add(attach(entry, thumbnails.get(entry.digest)))
-            await store_written(self._recorder, writer)
-        root = writer.finish()
-        await store_written(self._recorder, writer)
+                yield [attach(entry, thumbnails.get(entry.digest)) for entry in entries]
+
+        # Whole leaves are replaced, so that one that has rotted is written again without being read.
+        stale = (
+            span
+            for span, leaf in spans_of(leaves)
+            if not leaf or leaf.child.page.id not in known or changed.within(span)
+        )
+        root = await ListingPatch(self._recorder, contents, writer).apply(leaves, KeyRanges(stale), current)
         self._notes.write(
             note_name(self._recorder, f"published {key}"), b"" if root is None else encode(root) + now_seen
         )

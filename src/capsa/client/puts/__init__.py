@@ -1,7 +1,6 @@
-"""Put files and folders: from files on the disk to blocks at home. Begin with `file_writer`.
+"""Store files: `pipeline` runs the stages of a put, and `file_writer` connects their parts.
 
-`walk` finds the `jobs`, `changes` tells which `sources` differ, `sealer` encrypts them, `sender` and `upload` send.
-`shedder` does so without a local copy.
+`metadata` and `moves` make new versions of stored content, and `mirror` removes what is no longer in a folder.
 
-May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `packs`.
+May use, of the packages beside it: `bin`, `catalog`, `changes`, `claim`, `commit`, `copies`, `encode`, `files`, `scan`.
 """

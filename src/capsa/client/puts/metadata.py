@@ -2,100 +2,23 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.bin.restorer import BinRestorer, PendingRestore
+from capsa.client.claim.journal import Journal, SeenFile
+from capsa.client.claim.signer import Block, OpenClaim, keep_small
+from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.link import HomeLink
-from capsa.client.puts.jobs import StoragePolicy, Stored
-from capsa.client.puts.journal import Journal, SeenFile
-from capsa.client.puts.sealer import Block
-from capsa.client.puts.sources import Fingerprint
-from capsa.client.puts.upload import keep_small
+from capsa.client.scan.jobs import StoragePolicy, Stored
+from capsa.client.scan.sources import Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.files.caps import Cap
-from capsa.core.files.chunks import open_root
-from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root, Shape
-from capsa.core.files.private import SECRET_SIZE
-from capsa.core.files.tree import SealedPage, seal_page
-from capsa.core.ids import BlockId
-from capsa.core.messages import LIST_MAX
-from capsa.errors import CapsaError, FormatError, IntegrityError
+from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root
+from capsa.core.files.tree import SealedPage
 from capsa.runtime import Clock, Entropy, Lane, Workers
-
-ROOTS_SIZE: Final = 16 * 1024 * 1024
-"""Bytes of root pages in memory together; each is there twice."""
-_SEARCHED_AT_ONCE: Final = 32
-
-
-class RootReader:
-    """Reads the root pages of many versions, for what the catalog leaves out, such as permission bits."""
-
-    def __init__(self, link: HomeLink, *, workers: Workers, shape: Shape) -> None:
-        self._link = link
-        self._workers = workers
-        self._shape = shape
-
-    async def read(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
-        """Return the roots by the claims of their versions, without those that are not available at once."""
-        roots: dict[bytes, Root] = {}
-        packed: defaultdict[BlockId, list[VersionEntry]] = defaultdict(list)
-        for version in (one for one in versions if one.packing):
-            packed[version.root].append(version)
-        for pack, some in packed.items():
-            roots |= await self._workers.run(Lane.SEAL, self._open, some, await self._link.fetch_several([pack]))
-        left = [one for one in versions if not one.packing]
-        while left:
-            some = left[:LIST_MAX]
-            blocks = await self._link.fetch_several([BlockId(version.root) for version in some])
-            if not blocks:
-                left = left[len(some) :]
-                continue
-            roots |= await self._workers.run(Lane.SEAL, self._open, some, blocks)
-            left = [version for version in left if version.root not in blocks]
-        return roots
-
-    async def fetch(self, version: VersionEntry) -> Root:
-        """Return one root, from whichever node has it; raises as `HomeLink.fetch`."""
-        return self._parse(version, await self._link.fetch(BlockId(version.root)))
-
-    async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
-        """Return roots as `read` does, but ask all nodes for the missing ones, for as long as that finds some."""
-        roots = await self.read(versions)
-
-        async def add(version: VersionEntry) -> None:
-            with suppress(CapsaError):
-                roots[version.claim] = await self.fetch(version)
-
-        for some in batched([one for one in versions if one.claim not in roots], _SEARCHED_AT_ONCE):
-            async with asyncio.TaskGroup() as group:
-                for version in some:
-                    group.create_task(add(version))
-            if not any(version.claim in roots for version in some):  # a computer that is offline must not wait for each
-                break
-        return roots
-
-    def _parse(self, version: VersionEntry, block: memoryview) -> Root:
-        return open_root(version.cap, block, self._shape)
-
-    def _open(self, versions: Sequence[VersionEntry], blocks: Mapping[BlockId, memoryview]) -> dict[bytes, Root]:
-        roots: dict[bytes, Root] = {}
-        for version in versions:
-            block = blocks.get(BlockId(version.root))
-            if block is None:
-                continue
-            try:
-                roots[version.claim] = self._parse(version, block)
-            except (FormatError, IntegrityError):  # skip it: reading the file will report the error
-                continue
-        return roots
 
 
 class MetadataChange(Struct, frozen=True):
@@ -138,24 +61,6 @@ class MetadataUpdater:
             stored |= await self._store(some)
         return stored
 
-    async def find_private(self, versions: Sequence[VersionEntry]) -> set[str]:
-        """Return the keys of those versions that are private, as far as any node gives their root pages.
-
-        The journal remembers them, so that a daily private put does not read the root page of each unchanged file.
-        """
-        versions = [one for one in versions if not one.packing]
-        known = await self._journal.recall_private(versions)
-        left = [one for one in versions if one.key not in known]
-        found: set[str] = set()
-        for some in batched(left, size_max=ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
-            found |= await self._workers.run(Lane.SEAL, self._private_of, some, await self._roots.search(some))
-        await self._journal.remember_private([one for one in left if one.key in found])
-        return known | found
-
-    def _private_of(self, versions: Sequence[VersionEntry], roots: Mapping[bytes, Root]) -> set[str]:
-        known = [version for version in versions if version.claim in roots]
-        return {one.key for one in known if is_private(self._convergence, roots[one.claim], one.cap)}
-
     async def _store(self, changes: Sequence[MetadataChange]) -> dict[str, Stored]:
         began_ns = int(self._clock.now() * 1e9)
         roots = await self._roots.read([change.version for change in changes])
@@ -165,9 +70,14 @@ class MetadataUpdater:
         claims = await self._journal.open_again([(one.version.key, one.version.claim) for one in known])
         pages = await self._workers.run(Lane.SEAL, self._seal, known, roots)
         copies = max(one.policy.copies for one in known)
-        await keep_small(self._link, claims[0], copies, [Block(page.id, memoryview(page.block)) for page in pages])
+        await keep_small(self._link, claims[0], copies, map(Block.of, pages))
         restoring = [
-            PendingRestore(_dressed(one, page), one.version.key, claim, one.policy.retain_until, new_metadata=True)
+            PendingRestore(
+                _dressed(one, page),
+                one.version.key,
+                OpenClaim(claim, one.policy.copies, one.policy.retain_until),
+                new_metadata=True,
+            )
             for one, page, claim in zip(known, pages, claims, strict=True)
         ]
         stored = {one.key: one for one in await self._restorer.finish(restoring) if one.error is None}
@@ -188,16 +98,6 @@ class MetadataUpdater:
             root = replace(before, mtime_ns=change.fingerprint.mtime_ns, mode=change.fingerprint.mode & MODE_MAX)
             pages.append(seal_like(self._convergence, self._entropy, root, before, change.version.cap))
         return pages
-
-
-def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
-    """Whether the root page that a cap opens was encrypted under a secret of its own."""
-    return not cap.stored and seal_page(convergence, root).id != cap.root
-
-
-def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, cap: Cap) -> SealedPage:
-    """Encrypt a root page like the one `before` it, which `cap` opens: a private file stays private."""
-    return seal_page(entropy.take(SECRET_SIZE) if is_private(convergence, before, cap) else convergence, root)
 
 
 def _dressed(change: MetadataChange, page: SealedPage) -> VersionEntry:

@@ -16,14 +16,14 @@ from enum import Enum, StrEnum
 from msgspec import Struct
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.removal import Removed
 from capsa.client.catalog.versions import version_id
-from capsa.client.puts.exclusions import NO_RULES, Rules
+from capsa.client.changes.findings import Findings
+from capsa.client.claim.journal import Origin
+from capsa.client.commit.removal import Removed
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.findings import Findings
-from capsa.client.puts.journal import Origin
-from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
-from capsa.client.puts.walk import by_part, open_folder
+from capsa.client.scan.exclusions import NO_RULES, Rules
+from capsa.client.scan.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
+from capsa.client.scan.walk import by_part, open_folder
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.disk_names import full_key

@@ -12,7 +12,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.view import KeyView

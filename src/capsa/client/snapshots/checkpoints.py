@@ -12,7 +12,7 @@ from typing import Final
 from blake3 import blake3
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import make_note
 from capsa.core.catalog.view import KeyView
@@ -36,7 +36,8 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
     async def add(transaction: CatalogTransaction) -> None:
         countdown = _LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint has the first key
         key = f"{_prefix_of(recorder.owner.device, folder)}{countdown:016x}"
-        await transaction.publish([make_note(key, _MARK, b"", transaction.dot(0), transaction.lamport)])
+        transaction.entries.append(make_note(key, _MARK, b"", transaction.next_dot, transaction.lamport))
+        await transaction.publish()
 
     await recorder.transact(add)
 

@@ -11,16 +11,16 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Final
 
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
-from capsa.client.catalog.removal import VERSIONS_MAX, removal_entries
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.client.commit.removal import VERSIONS_MAX
 from capsa.client.copies.replication import find_irreplaceable
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.patch import Notes
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.client.snapshots.listings import Notes
-from capsa.client.snapshots.lookup import StoredSnapshot
-from capsa.client.snapshots.pages import ListingPages
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import Dot, Entry, VersionEntry
+from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.scan import KeyRange
@@ -107,11 +107,6 @@ def _with_newer(view: KeyView, version: VersionEntry) -> list[ClaimId]:
 async def _remove(transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:
     dots = {version.dot for version in versions}
     views = await transaction.before.look_up_all(version.key for version in versions)
-    entries: list[Entry] = []
-    ended: list[ClaimId] = []
     for view in views.values():
-        gone = superseded(view, dots, now)
-        ended += [version.claim for version in gone]
-        entries += removal_entries(transaction, len(entries), view.key, gone)
-    if entries:
-        await transaction.publish(entries, ended=ended)
+        transaction.remove(view.key, superseded(view, dots, now))
+    await transaction.publish()

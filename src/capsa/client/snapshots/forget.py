@@ -14,14 +14,14 @@ from msgspec.structs import replace
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import Branch
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
-from capsa.client.catalog.removal import VERSIONS_MAX
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.client.commit.removal import VERSIONS_MAX
 from capsa.client.copies.replication import ask_replication
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.patch import claims_in
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.client.snapshots.listings import claims_in
-from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, read_snapshots
-from capsa.client.snapshots.pages import ListingPages
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
 from capsa.core.control.status import Unfinished, UnfinishedReply

@@ -5,18 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder, RecordUpdate
-from capsa.client.catalog.writer import UNPLACED
-from capsa.client.puts.jobs import Job
-from capsa.client.puts.journal import Journal
-from capsa.client.puts.sources import Source
-from capsa.client.snapshots.lookup import FOLDER, StoredSnapshot
-from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
+from capsa.client.claim.journal import Journal
+from capsa.client.claim.signer import OpenClaim
+from capsa.client.commit.recorder import CatalogTransaction, Recorder, RecordUpdate
+from capsa.client.encode.sealer import SealedFile
+from capsa.client.listings.snapshots import FOLDER, StoredSnapshot
+from capsa.client.scan.jobs import Job
+from capsa.client.scan.sources import Source
+from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import NewPage
 from capsa.core.files.names import last_part
-from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Root
 from capsa.core.files.tree import Metadata, inline_root, seal_page
 from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, SnapshotState
@@ -99,22 +98,7 @@ class SnapshotFiles:
         if not replaces_needed:
             await recorder.store_pages(claimed)
         entries = [
-            VersionEntry(
-                key=key,
-                dot=UNPLACED,
-                lamport=0,
-                kind=Kind.FILE,
-                size=root.size,
-                media_type=MEDIA_TYPE_SNAPSHOT,
-                mtime_ns=root.mtime_ns,
-                root=page.id,
-                root_key=page.key,
-                claim=opening.claim,
-                digest=root.digest,
-                blocks=1,
-                copies=owner.copies,
-                retain_until=0,
-            )
+            SealedFile.of(root, page).entry(key, OpenClaim(opening.claim, owner.copies), blocks=1)
             for key, root, page, opening in zip(keys, roots, pages, openings, strict=True)
         ]
 
@@ -125,13 +109,10 @@ class SnapshotFiles:
             if done:  # the node went away before it could answer
                 return done, True
             old = {key: [entry for entry in there[key] if entry.dot in dots] for key, dots in seen.items()}
-            new = [
-                replace(entry, dot=transaction.dot(index), lamport=transaction.lamport)
-                for index, entry in enumerate(entry for entry in entries if old.get(entry.key, True))
-            ]
+            new = [transaction.add_version(entry) for entry in entries if old.get(entry.key, True)]
             named = {entry.claim for entry in new}
             as_pages = [page for page in claimed if replaces_needed and page.claim in named]
-            return {entry.key: entry for entry in new}, await _publish(transaction, new, old, as_pages)
+            return {entry.key: entry for entry in new}, await _publish(transaction, old, as_pages)
 
         new, withheld = await recorder.transact(add)
         unused = [entry.claim for entry in entries if entry.key not in new]
@@ -146,7 +127,7 @@ class SnapshotFiles:
         async def take_out(transaction: CatalogTransaction) -> None:
             there = await _there(transaction, seen)
             old = {key: [entry for entry in some if entry.dot in seen[key]] for key, some in there.items()}
-            await _publish(transaction, [], old)
+            await _publish(transaction, old)
 
         await self._recorder.transact(take_out)
 
@@ -157,24 +138,17 @@ async def _there(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[s
 
 
 async def _publish(
-    transaction: CatalogTransaction,
-    new: Sequence[Entry],
-    old: Mapping[str, Sequence[VersionEntry]],
-    as_pages: Sequence[NewPage] = (),
+    transaction: CatalogTransaction, old: Mapping[str, Sequence[VersionEntry]], as_pages: Sequence[NewPage] = ()
 ) -> bool:
-    """Publish new files in place of old ones; return whether no other node has the head.
+    """Publish the new files in place of old ones; return whether no other node has the head.
 
     The new files are stored already, or are given `as_pages` to be stored with those of the catalog.
     """
-    removals = [
-        RemovalEntry(key, transaction.dot(index), transaction.lamport, tuple(sorted({entry.dot for entry in some})))
-        for index, (key, some) in enumerate(((key, some) for key, some in old.items() if some), start=len(new))
-    ]
-    if not new and not removals:
-        return False
-    claims = [entry.claim for some in old.values() for entry in some]
-    ended, records = ([], RecordUpdate(as_pages, claims)) if as_pages else (claims, RecordUpdate())
-    return (await transaction.publish([*new, *removals], ended=ended, records=records, renewing=True)).withheld
+    for key, some in old.items():
+        transaction.remove(key, some, release=not as_pages)
+    records = RecordUpdate(as_pages, [entry.claim for some in old.values() for entry in some if as_pages])
+    spread = await transaction.publish(records=records, renewing=True)
+    return spread is not None and spread.withheld
 
 
 def _key_of(record: SnapshotRecord) -> str:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 
-from capsa.client.bin.rewind import find_released
 from capsa.client.catalog.contents import Contents
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.jobs import Progress, Stored
-from capsa.client.snapshots.lookup import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
+from capsa.client.scan.jobs import Progress, Stored
 from capsa.client.snapshots.maker import SnapshotService
+from capsa.client.snapshots.rewind import find_released
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.snapshots.differences import Differences

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Sequence, Set
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.snapshots.listings import Shown, current_in, current_of
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.patch import Shown, current_in, current_of
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange

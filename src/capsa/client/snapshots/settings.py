@@ -12,8 +12,8 @@ from typing import Final
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.replication import ask_replication
 from capsa.client.link import HomeLink
+from capsa.client.listings.snapshots import fetch_small
 from capsa.client.puts.file_writer import Files
-from capsa.client.snapshots.lookup import fetch_small
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.backups import SettingsRecord
 from capsa.core.batches import batched

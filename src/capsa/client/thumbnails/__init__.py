@@ -2,5 +2,5 @@
 
 `foreign` marks content that was copied from other members.
 
-May use, of the packages beside it: `catalog`, `snapshots`.
+May use, of the packages beside it: `catalog`, `commit`, `listings`.
 """

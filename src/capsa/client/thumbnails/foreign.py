@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import RemovalEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import UnionCursor
@@ -39,10 +39,8 @@ async def mark_foreign(recorder: Recorder, thumbnails: Mapping[bytes, Cap | None
     """Mark content by its digests, before it is stored. Compute these from the bytes: a member can state any digest."""
 
     async def record(transaction: CatalogTransaction) -> None:
-        notes = [
-            write_foreign(digest, thumbnail, transaction.dot(index), transaction.lamport)
-            for index, (digest, thumbnail) in enumerate(thumbnails.items())
-        ]
-        await transaction.publish(notes)
+        for digest, thumbnail in thumbnails.items():
+            transaction.entries.append(write_foreign(digest, thumbnail, transaction.next_dot, transaction.lamport))
+        await transaction.publish()
 
     await recorder.transact(record)

@@ -14,23 +14,25 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.catalog.recorder import CatalogTransaction, Recorder
-from capsa.client.snapshots.listings import (
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.client.listings.patch import (
     THUMBNAILS,
+    ListingPatch,
     Notes,
+    Versions,
     claims_in,
     find_changed,
     lasting_batch,
     new_claim_in,
     note_name,
-    store_written,
 )
 from capsa.client.thumbnails.index import fetch_thumbnail, if_readable, open_indexes
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import NewPage, PageRef
+from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.files.caps import Cap
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of, versions_on
+from capsa.core.snapshots.listing import ListingWriter, pages_of
 from capsa.core.thumbnails.pictures import is_photo, seal_thumbnail
 from capsa.core.thumbnails.references import Pointer, index_entry, write_pointer
 from capsa.errors import IntegrityError, NotFoundError
@@ -136,27 +138,20 @@ class IndexWriter:
     async def _rewrite(self, changes: Mapping[str, VersionEntry | None]) -> None:
         if not changes:
             return
-        recorder, index, left = self._recorder, self._index(self._device), sorted(changes, reverse=True)
+
+        async def current(keys: KeyRange) -> Versions:
+            yield [entry] if (entry := changes[keys.low]) else []
+
+        recorder, index = self._recorder, self._index(self._device)
         leaves, known = await index.drive(pages_of(self._roots.get(self._device)))
         writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=True)
-        for span, leaf in spans_of(leaves):
-            if leaf and writer.at_cut and not (left and left[-1] in span):
-                writer.take_over(leaf.child)
-                continue
-            before = await index.drive(versions_on(leaf)) if leaf else []
-            entries: dict[str, VersionEntry | None] = {one.key: one for one in before}
-            while left and left[-1] in span:
-                key = left.pop()
-                entries[key] = changes[key]
-            for entry in filter(None, map(entries.get, sorted(entries))):
-                writer.add(entry)
-        root = writer.finish()
-        await store_written(recorder, writer)
-        await self._point(self._device, root)
+        changed = KeyRanges(map(KeyRange.only, changes))
+        await self._point(self._device, await ListingPatch(recorder, index, writer).apply(leaves, changed, current))
 
     async def _point(self, device: NodeId, root: PageRef | None) -> None:
         async def record(transaction: CatalogTransaction) -> None:
-            await transaction.publish([write_pointer(Pointer(device, root), transaction.dot(0), transaction.lamport)])
+            transaction.entries.append(write_pointer(Pointer(device, root), transaction.next_dot, transaction.lamport))
+            await transaction.publish()
 
         await self._recorder.transact(record)
         self._roots[device] = root

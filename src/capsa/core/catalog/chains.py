@@ -2,7 +2,7 @@
 
 Two copies of a home, or one that was put back from an old backup and signed heads while no member could be reached,
 continue one chain in two ways. Each home that finds this out takes a fresh *chain*: a device that runs no node. Its
-catalog takes in both sides (`capsa.client.catalog.forks`). When that is safe on other nodes, the old chain is closed by
+catalog takes in both sides (`capsa.client.commit.forks`). When that is safe on other nodes, the old chain is closed by
 two empty heads with the highest numbers. Their bytes are the same whoever signs them, so two copies may do so at once.
 """
 

@@ -1,8 +1,8 @@
-"""Decide what a program's write or deletion does to the history of a key."""
+"""Decide what a put, or a program's write or deletion, does to the history of a key."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from enum import Enum, auto
 from typing import TypeAlias
 
@@ -13,6 +13,7 @@ from capsa.core.catalog.labels import Versioning, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.pages import Kind
+from capsa.core.ids import ClaimId
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError
 
@@ -47,13 +48,17 @@ class Edit(Struct, frozen=True):
     """What happens to a key besides a new version: some layers are `ended`, and a `marker` may be added.
 
     A new version that `renews` one takes its place in the history, even if that is retained. Versions that go
-    `unlisted` were only steps on the way to the new one: no bin shows them.
+    `unlisted` were only steps on the way to the new one: no bin shows them. A version that is `superseded` has the
+    same bytes as the new one, and its claim ends when the new one has its copies. If the key `has_already` what the new
+    version would add, nothing changes.
     """
 
     ended: tuple[Layer, ...] = ()
     marker: Marker | None = None
     renews: VersionEntry | None = None
     unlisted: bool = False
+    superseded: VersionEntry | None = None
+    has_already: VersionEntry | None = None
 
 
 def history_of(view: KeyView) -> list[Layer]:
@@ -71,6 +76,57 @@ def check_unretained(key: str, layers: tuple[Layer, ...], now: float) -> None:
     """Raise `RetainedError` if one of these cannot be removed at Unix time `now`."""
     if (until := max(map(_retained_until, layers), default=0)) > now:
         raise RetainedError(key, until)
+
+
+def put(
+    view: KeyView,
+    new: VersionEntry,
+    *,
+    further: bool,
+    new_metadata: bool,
+    given_up: Container[ClaimId] = (),
+    out_of_reach: Container[ClaimId] = (),
+) -> Edit:
+    """Return what a put does to a key; `RefusedError` if that has other bytes, unless `further` versions may be added.
+
+    With `new_metadata`, another time or other permissions count as other bytes. The same bytes are stored again if they
+    get more copies or a longer retention, or if their claim was `given_up`; an offline node may still have those that
+    are `out_of_reach`. The metadata of a folder has no history: the new one supersedes the old one.
+    """
+    old = next(iter(view.metadata), None) if new.is_folder_metadata else view.current
+    if old is None:
+        return Edit()
+    is_same = (old.kind, old.size, old.digest) == (new.kind, new.size, new.digest)
+    if not is_same or (new_metadata and old.root_key != new.root_key):
+        if not further:
+            raise exists_already(new.key)
+        if not new.is_folder_metadata:
+            return Edit()
+    if old.claim in given_up:
+        return Edit() if old.claim in out_of_reach and _would_end_cap(old, new) else Edit(superseded=old)
+    if new.is_folder_metadata and old.root_key != new.root_key:
+        return Edit(superseded=old)
+    if new.copies <= old.copies and new.retain_until <= old.retain_until:
+        return Edit(has_already=old)
+    is_worse_in_one_way = new.copies < old.copies or new.retain_until < old.retain_until
+    return Edit() if is_worse_in_one_way or _would_end_cap(old, new) else Edit(superseded=old)
+
+
+def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:
+    """Whether a version that replaced another with the same bytes would end a cap that may have been handed out.
+
+    Packs do not converge: the same file may get another cap.
+    """
+    is_packed, is_movable = bool(old.packing or new.packing), old.packing is not None and old.packing.movable
+    return old.kind is Kind.FILE and is_packed and not is_movable and old.cap != new.cap
+
+
+def exists_already(key: str) -> RefusedError:
+    """Return the error for a key that holds other bytes."""
+    return RefusedError(
+        f"{key} is stored already, with other content.",
+        "--new-version adds a version; --as stores it under another key.",
+    )
 
 
 def overwrite(view: KeyView, keeping: Keeping, now: float, *, folder: bool = False) -> Edit:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
 from msgspec import Struct
 
@@ -17,15 +17,21 @@ from capsa.core.files.pages import Kind
 class KeyStatus(Struct, frozen=True):
     """What a put must know of a key.
 
-    `current` is the version that it holds; `above` a version, other than a folder, at one of the folders that it lies
-    in; `below` a key that lies under it (not looked for where `current` is a file or link, which excludes it);
-    `metadata` the metadata of the folder of this name, if it has files.
+    `above` is a version, other than a folder, at one of the folders that it lies in; `below` a key that lies under it
+    (not looked for if it is a file or link, which excludes that).
     """
 
-    current: VersionEntry | None = None
+    view: KeyView
     above: str | None = None
     below: str | None = None
-    metadata: tuple[VersionEntry, ...] = ()
+
+    @property
+    def current(self) -> VersionEntry | None:
+        return self.view.current
+
+    @property
+    def metadata(self) -> tuple[VersionEntry, ...]:
+        return self.view.metadata
 
     def clash(self, kind: Kind) -> str | None:
         """Return a key that prevents adding one of this kind, or None. Only folders can hold keys."""
@@ -36,15 +42,15 @@ def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[s
     """Return the status of each key in the union of several trees. Raises as `Cursor.next_leaf`."""
     asked = set(keys)
     folders = {folder for key in asked for folder in folders_of(key)}
-    ahead = _Ahead(roots)
+    ahead = _Ahead(roots, asked | folders)
     currents: dict[str, VersionEntry] = {}
-    metadata: dict[str, tuple[VersionEntry, ...]] = {}
+    views: dict[str, KeyView] = {}
     below: dict[str, str] = {}
     # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
     for place in sorted(asked | folders | {key + SEPARATOR for key in asked}):
         if not place.endswith(SEPARATOR):
             if (view := (yield from ahead.first_in(KeyRange.only(place)))) is not None:
-                metadata[place] = view.metadata
+                views[place] = view
                 if view.current is not None:
                     currents[place] = view.current
         elif _may_hold_keys(currents.get(place[:-1])):
@@ -53,7 +59,7 @@ def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[s
                 below[place[:-1]] = view.key
     barring = {folder for folder in folders if not _may_hold_keys(currents.get(folder))}
     return {
-        key: KeyStatus(currents.get(key), _first_of(key, barring), below.get(key), metadata.get(key, ()))
+        key: KeyStatus(views.get(key) or KeyView(key, (), (), 0), _first_of(key, barring), below.get(key))
         for key in asked
     }
 
@@ -69,26 +75,27 @@ def _first_of(key: str, folders: set[str]) -> str | None:
 class _Ahead:
     """A cursor over the union that only moves forward, and remembers the key that it has reached."""
 
-    def __init__(self, roots: Iterable[PageRef | None]) -> None:
+    def __init__(self, roots: Iterable[PageRef | None], wanted: Container[str]) -> None:
+        self._wanted = wanted
         self._cursor = UnionCursor(roots, KeyRange())
         self._view: KeyView | None = None
-        self._folders: dict[str, KeyView] = {}
-        """Keys that the cursor has passed, and that have nothing but a folder's metadata."""
+        self._passed: dict[str, KeyView] = {}
+        """The `wanted` keys that the cursor has passed, since they have no current version."""
 
     def first_in(self, keys: KeyRange) -> Steps[KeyView | None]:
-        """Return the first key of a range that has a current version, or its lowest if that has a folder's metadata.
+        """Return the first key of a range that has a current version, or its lowest if that has any entries.
 
         The range must not begin lower than in earlier calls. Nothing is read beyond it, however many keys were removed.
         """
-        if keys.low in self._folders:
-            return self._folders.pop(keys.low)
+        if keys.low in self._passed:
+            return self._passed.pop(keys.low)
         if self._view is None or self._view.key < keys.low:
             self._cursor.skip_to(keys.low)
             self._view = yield from self._cursor.next_key()
         while (view := self._view) is not None and view.key in keys:
             if view.current is not None or view.key == keys.low:
                 return view
-            if view.metadata:
-                self._folders[view.key] = view
+            if view.key in self._wanted:
+                self._passed[view.key] = view
             self._view = yield from self._cursor.next_key()
         return None

@@ -12,10 +12,10 @@ from msgspec import Meta
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
 from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status, visits
-from capsa.core.control.status import Away
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
+from capsa.core.members.named_nodes import Away
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
     LIST_MAX,

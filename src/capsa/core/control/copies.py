@@ -6,7 +6,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
-from capsa.core.control.status import Away
+from capsa.core.members.named_nodes import Away
 from capsa.core.messages import LIST_MAX, Claims16, Count, Id, Ids, Message, Text
 
 DEEP_MAX: Final = 16

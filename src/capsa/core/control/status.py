@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from capsa.core.bucket.budget import Budget, Usage
+from capsa.core.members.named_nodes import Away, NamedNode
 from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
 MISPLACED: Final = "was deleted, moved or replaced while the node ran"
@@ -36,22 +37,6 @@ class HoldersReply(Message, frozen=True, array_like=True):
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
     sheds: bool = False
-
-
-class AwayLine(msgspec.Struct, frozen=True, array_like=True):
-    """A node that does not answer, for how long (negative: it never did), and how many of this home's blocks it has.
-
-    `until` is the Unix time until which it announced to be away; 0 if it did not.
-    """
-
-    node: Id
-    name: Text
-    seconds: float
-    blocks: Count = 0
-    until: Count = 0
-
-
-Away: TypeAlias = Annotated[tuple[AwayLine, ...], Meta(max_length=1024)]
 
 
 class Contacts(Message, frozen=True, array_like=True):
@@ -107,14 +92,6 @@ class Status(Message, frozen=True, array_like=True):
     """Ask how the node is, and its network."""
 
     code = 128
-
-
-class NamedNode(msgspec.Struct, frozen=True, array_like=True):
-    """A node, its owner, and its name."""
-
-    node: Id
-    owner: Id
-    name: Text
 
 
 NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from capsa.core.control.status import NamedNode
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.messages import LIST_MAX, Count, Id, Ids, Message
 
 

@@ -6,5 +6,5 @@
 - `proofs`, `inventories`: how a node shows what it holds; `held_sizes`: how much that is.
 - `offload`, `departure`: the rules and messages for a home without its own copy, and for a node that leaves.
 
-May use, of the packages beside it: `control`, `files`, `peers`.
+May use, of the packages beside it: `files`, `members`, `peers`.
 """

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 from msgspec import Meta
 
-from capsa.core.control.status import Away
 from capsa.core.encryption import sealed_size
 from capsa.core.files.pages import PAGE_SIZE_MAX
 from capsa.core.ids import BlockId, ClaimId
+from capsa.core.members.named_nodes import Away
 from capsa.core.messages import Claim16, Count, Indexes, Message
 
 if TYPE_CHECKING:  # every command imports the messages here, and few need claims

@@ -1,7 +1,7 @@
 """Files as blocks: `chunks`, the `pages` and `tree` above them, `caps`, and the rules for `names`.
 
 Or as pieces of `packs`, which the `packer` fills with chunks that end at `cuts`. These are the formats;
-`capsa.client.puts.sealer` cuts a file into chunks and encrypts them.
+`capsa.client.encode.sealer` cuts a file into chunks and encrypts them.
 
 May use, of the packages beside it: `text`.
 """

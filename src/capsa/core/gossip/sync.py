@@ -23,9 +23,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.heads import Head, hold_to_room, keep
+from capsa.core.gossip.statement_set import Kept, R, StatementSet
 from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of, read_value
 from capsa.core.ids import NetworkId, NodeId, OwnerId
-from capsa.core.members.statement_set import Kept, R, StatementSet
 from capsa.core.messages import LIST_MAX, HeadMark, RecordMark, Sync
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import IntegrityError, ProtocolError

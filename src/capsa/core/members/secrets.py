@@ -16,10 +16,10 @@ import msgspec
 from blake3 import blake3
 from msgspec import Meta
 
-from capsa.core.control.status import NamedNode
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import STATEMENT_SIZE_MAX, Hash32, Seconds, digest
 from capsa.core.messages import LIST_MAX, Count, Id, Message
 from capsa.core.signatures import Signed, sign

@@ -31,7 +31,7 @@ from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import OpenQuestion
 from capsa.stores.base import BlockStore, first_of
 

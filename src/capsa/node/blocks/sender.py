@@ -26,7 +26,7 @@ from capsa.node.blocks.pause import Pause
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 SILENCE_TRANSFERS: Final = 2
 """How long a node that let us wait in vain gets nothing new, in times of what a transfer may take."""

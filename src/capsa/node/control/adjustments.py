@@ -8,7 +8,7 @@ from capsa.net.session import Handlers, Session
 from capsa.net.throttle import RateLimit
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 
 class AdjustmentHandlers(Component):

@@ -30,7 +30,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.runtime import concurrently, flat_task_group
 
 _RECENT_SECONDS: Final = 1.0

@@ -22,7 +22,7 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.members.node_lists import name_nodes
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange
 
 _SEQUENCE = "head sequence"

@@ -33,7 +33,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import PartRange
 from capsa.node.storage import Storage
 

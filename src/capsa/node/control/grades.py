@@ -23,7 +23,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import RELEASED_ELSEWHERE
 from capsa.node.state.tables import EMPTIED, REFILLING
 from capsa.runtime import loop_time

@@ -21,7 +21,7 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import list_parts
 from capsa.node.copies.stack import ReplicationStack
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 _STEP_SECONDS: Final = 120.0
 """A node that gives nothing of this owner's for so long is given up: it must not put off its own revocation."""

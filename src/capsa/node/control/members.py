@@ -18,7 +18,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.runtime import concurrently
 
 

@@ -8,7 +8,7 @@ from capsa.core.members.features import PACKS
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 
 class PackHandlers(Component):

@@ -38,7 +38,7 @@ from capsa.node.control.visits import VisitHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.store.outages import OFFLINE_HINT
 
 _FOR_PUTS: Final = {c.Keep, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}

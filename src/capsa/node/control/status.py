@@ -12,6 +12,7 @@ from capsa.core.control import status as q
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import FEATURES
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
 from capsa.core.store.owner_limits import is_reached
 from capsa.errors import CapsaError, DiskError
@@ -22,7 +23,7 @@ from capsa.node.control.departure import DepartureHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, other_lines, page_of, peer_lines
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.outages import OFFLINE_HINT
 from capsa.stores.base import StoreStats
@@ -140,7 +141,7 @@ class StatusHandlers(Component):
         except DiskError as error:
             return StoreStats(0, 0, 0, 0), 0, error
 
-    def _away(self, blocks: Mapping[NodeId, int]) -> tuple[q.AwayLine, ...]:
+    def _away(self, blocks: Mapping[NodeId, int]) -> tuple[AwayLine, ...]:
         """Return the nodes that do not answer, and whose copies of this home's blocks still count."""
         liveness = self._peers.liveness
         statuses = liveness.holders()

@@ -26,7 +26,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.control.claims import read_runs
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.copies.survey import Findings
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, OpenQuestion
 
 _SEEK_SECONDS: Final = 60.0

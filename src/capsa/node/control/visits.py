@@ -10,7 +10,7 @@ from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.node_lists import name_nodes
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 
 class VisitHandlers(Component):

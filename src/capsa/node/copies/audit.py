@@ -27,7 +27,7 @@ from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartHeld
 from capsa.runtime import wait_at_most

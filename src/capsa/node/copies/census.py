@@ -30,7 +30,7 @@ from capsa.errors import CapsaError, ProtocolError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts, list_parts
 from capsa.node.copies.releases import PendingReleases
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.database import Database
 from capsa.runtime import loop_time, wait_at_most

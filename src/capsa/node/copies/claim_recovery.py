@@ -17,7 +17,7 @@ from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
 
 

@@ -20,7 +20,7 @@ from capsa.errors import DiskError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.copies.replicator import Replicator
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, OpenQuestion
 
 

@@ -20,7 +20,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
 
 _FETCHED_AT_ONCE: Final = 8

@@ -24,7 +24,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inventories import fetch_parts
 from capsa.node.copies.replicator import Replicator
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import loop_time
 

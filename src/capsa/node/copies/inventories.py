@@ -23,7 +23,7 @@ from capsa.errors import IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)

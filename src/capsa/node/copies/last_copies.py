@@ -19,9 +19,9 @@ from capsa.node.blocks.sender import Refusals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
 from capsa.node.copies.survey import Survey, in_turns
-from capsa.node.peers.stack import PeerStack
-from capsa.node.peers.uptime import UptimeHistory
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.node.uptime import UptimeHistory
 
 _log = logging.getLogger(__name__)
 

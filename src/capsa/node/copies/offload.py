@@ -34,7 +34,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Findings, Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import PartRange
 from capsa.node.state.tables import EMPTIED, REFILLING

@@ -33,7 +33,7 @@ from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inventories import InventoryComparer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Findings, Survey, in_turns
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)

@@ -34,7 +34,7 @@ from capsa.node.blocks.sender import Refusals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
 from capsa.node.copies.survey import Layout, Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)

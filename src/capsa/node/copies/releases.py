@@ -25,7 +25,7 @@ from capsa.net.session import Session
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import concurrently
 

@@ -30,7 +30,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.survey import Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)

@@ -27,7 +27,7 @@ from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Survey
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 
 
 class ReplicationStack:

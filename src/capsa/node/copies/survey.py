@@ -23,7 +23,7 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolErro
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement, Preference
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks
 
 NONCE_SIZE: Final = 16

@@ -1,4 +1,4 @@
 """Members: what this node knows of them (`membership`), how it admits them, and the network's `secrets`.
 
-May use, of the packages beside it: `peers`, `state`.
+May use, of the packages beside it: `state`.
 """

@@ -1,6 +1,6 @@
 """What this node knows of its network: statements, records, heads, and which nodes are present.
 
-Facts only: sessions are in `capsa.node.peers.links`, the exchange with peers in `capsa.node.gossip`.
+Facts only: sessions are in `capsa.node.peers.links`, the exchange with peers in `capsa.node.gossip.gossiper`.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ from capsa.core.peers.rumours import sign_rumour
 from capsa.core.signatures import KIND_FOUNDING, decode_signed, encode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.context import Component, NodeContext
+from capsa.node.floods import FloodGuard
 from capsa.node.members.own_chain import ChainKeeper
-from capsa.node.peers.floods import FloodGuard
 from capsa.node.state.claims import NEWEST, PageChange
 from capsa.runtime import loop_time, wait_uncancelled
 

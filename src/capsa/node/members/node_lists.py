@@ -7,9 +7,10 @@ from typing import Final
 
 import msgspec
 
-from capsa.core.control.status import ContactLine, NamedNode, PeerLine, PeersReply, SlowedOwner
+from capsa.core.control.status import ContactLine, PeerLine, PeersReply, SlowedOwner
 from capsa.core.gossip.values import Record
 from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.messages import BODY_SIZE_MAX, LIST_MAX
 from capsa.core.peers.failure_detector import NodeState, NodeView
 from capsa.node.members.membership import Members

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Final
 from urllib.parse import urlsplit
@@ -16,8 +16,6 @@ from capsa.errors import CapsaError, RefusedError
 from capsa.net.base import Listener
 from capsa.net.pool import Pool
 from capsa.node.context import Component, NodeContext
-from capsa.node.gossip import Gossiper
-from capsa.node.members.features import NodeFeatures
 from capsa.node.members.membership import Members
 from capsa.runtime import Clock, loop_time
 
@@ -53,13 +51,19 @@ class Listeners(Component):
     """The listeners of a node, and the record that tells others of them."""
 
     def __init__(
-        self, context: NodeContext, pool: Pool, members: Members, gossiper: Gossiper, features: NodeFeatures
+        self,
+        context: NodeContext,
+        pool: Pool,
+        members: Members,
+        announce: Callable[[Sequence[str], int, bool, int], Awaitable[Sync]],
+        tell_features: Callable[[], Awaitable[None]],
     ) -> None:
+        """`announce` spreads the node's addresses, its free bytes, whether it is full, and until when it is away."""
         super().__init__(context)
         self._members = members
         self._pool = pool
-        self._gossiper = gossiper
-        self._features = features
+        self._announce = announce
+        self._tell_features = tell_features
         self._listeners: list[Listener] = []
         self.outer: tuple[str, ...] = ()
         """Where the internet reaches this node through its router."""
@@ -133,7 +137,7 @@ class Listeners(Component):
             # First: an invite made now has to say where we listen.
             if await self.tell() is not None or self._owes_features:
                 self._owes_features = True
-                await self._features.tell()
+                await self._tell_features()
                 self._owes_features = False
         except CapsaError as error:
             _log.warning("this node's record could not be updated: %s", error.message)
@@ -147,6 +151,6 @@ class Listeners(Component):
             facts = (self.advertised(), free, full or free * 20 < capacity or self.is_leaving(), self.absence.until())
             if (said := (*facts, capacity, self._members.own_name)) == self._said:
                 return None
-            news = await self._gossiper.announce(*facts)
+            news = await self._announce(*facts)
             self._said = said
         return news

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from capsa.core.control.status import AwayLine
 from capsa.core.copies.cutoff import VANISHED_MIN, Vanished, assumed_for, find_vanished
 from capsa.core.copies.holder_status import HolderStatus, status_of_holder
 from capsa.core.ids import NodeId
+from capsa.core.members.named_nodes import AwayLine
 from capsa.core.peers.failure_detector import NodeState
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members

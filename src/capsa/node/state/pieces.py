@@ -1,7 +1,7 @@
 """`pieces.db`: sealed values by keyed hashes, by which commands recognise what is stored already.
 
-It is only a cache (`capsa.client.packs.index`): one that cannot be read is made anew, and what cannot be written is
-left out. Everything here is synchronous, and runs on the disk lane.
+It is only a cache (`capsa.client.encode.piece_index`): one that cannot be read is made anew, and what cannot be
+written is left out. Everything here is synchronous, and runs on the disk lane.
 """
 
 from __future__ import annotations

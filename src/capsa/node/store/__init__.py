@@ -5,5 +5,5 @@
 - A store in a bucket: `outages` takes the node offline while that is down.
 - Limits: `owner_limits` refuses blocks, and `page_allowance` takes catalog pages in spite of that.
 
-May use, of the packages beside it: `blocks`, `copies`, `members`, `peers`, `state`.
+May use, of the packages beside it: `blocks`, `copies`, `members`, `state`.
 """

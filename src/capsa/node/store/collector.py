@@ -23,7 +23,7 @@ from capsa.errors import CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.former_members import FormerMemberClaims

@@ -24,7 +24,7 @@ from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.runtime import loop_time
 
 T = TypeVar("T")

@@ -21,7 +21,7 @@ from capsa.errors import CapsaError, NoSpaceError, NotFoundError, UnreachableErr
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts
 from capsa.node.copies.stack import ReplicationStack
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.owner_limits import OwnerLimits

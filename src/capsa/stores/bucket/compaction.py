@@ -19,7 +19,7 @@ from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.bucket.upkeep import Upkeep
 from capsa.stores.bucket.uploader import Uploader
-from capsa.stores.queries import SegmentLoad
+from capsa.stores.tables.queries import SegmentLoad
 
 _AGAIN_SECONDS: Final = 1800.0
 """When an object is looked at again that could not be compacted."""

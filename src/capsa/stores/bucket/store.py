@@ -37,11 +37,11 @@ from capsa.stores.bucket.upkeep import Upkeep
 from capsa.stores.bucket.uploader import SPOOL_SEGMENTS, Uploader
 from capsa.stores.commit import PutBlocks, Request
 from capsa.stores.disk import Disk, file_status
-from capsa.stores.queries import Place
 from capsa.stores.reader import INDEX_NAME, stretches
 from capsa.stores.recovery.rebuild import Rebuilt
 from capsa.stores.recovery.startup import recover, remove_index
 from capsa.stores.segments import SegmentStore
+from capsa.stores.tables.queries import Place
 from capsa.stores.tables.schema import DAMAGES
 
 _LIST_SECONDS: Final = 6 * 3600.0

@@ -18,8 +18,8 @@ from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import HomeError
 from capsa.stores.bucket.base import FOLDER, ObjectInfo
 from capsa.stores.disk import Disk
-from capsa.stores.queries import Place
 from capsa.stores.recovery.startup import closed
+from capsa.stores.tables.queries import Place
 
 TABLE_NAME: Final = f"{FOLDER}/objects.db"
 _VERSION: Final = 1

@@ -19,7 +19,7 @@ from capsa.errors import IntegrityError
 from capsa.stores.disk import Disk, DiskFile
 from capsa.stores.index import Applied, Index, SegmentState, value_of
 from capsa.stores.log import segment_name
-from capsa.stores.queries import Place
+from capsa.stores.tables.queries import Place
 
 _RECORDS_MAX: Final = 1_000_000
 """Discards that are remembered until the end; those beyond do not count."""

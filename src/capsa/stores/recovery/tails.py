@@ -16,9 +16,9 @@ from capsa.errors import IntegrityError
 from capsa.stores.disk import DiskFile
 from capsa.stores.index import Applied, Index, SegmentState, value_of
 from capsa.stores.log import OpenSegment
-from capsa.stores.queries import Place
 from capsa.stores.recovery.discards import Discards
 from capsa.stores.scan import FoundRecord, Unreadable, scan
+from capsa.stores.tables.queries import Place
 
 _log = logging.getLogger(__name__)
 _RECORDS_MAX: Final = 4096

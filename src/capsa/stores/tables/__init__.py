@@ -1,1 +1,1 @@
-"""The tables of a segment store's index, and the code that changes them."""
+"""The tables of a segment store's index, the code that changes them, and their `queries`."""

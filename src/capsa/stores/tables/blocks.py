@@ -16,9 +16,9 @@ import apsw
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import NO_CLAIM
 from capsa.stores.base import PENDING_SECONDS
-from capsa.stores.queries import Place
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.id_map import WritableIdMap
+from capsa.stores.tables.queries import Place
 from capsa.stores.tables.records import Applied
 from capsa.stores.tables.tallies import Tallies
 

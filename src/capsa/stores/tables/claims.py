@@ -20,9 +20,9 @@ import apsw
 from capsa.core.claims import PART_ITEMS_MAX, ClaimPart, ReleaseNote
 from capsa.core.ids import ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
-from capsa.stores.queries import Place
 from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
+from capsa.stores.tables.queries import Place
 from capsa.stores.tables.tallies import Tallies
 
 _POINTING: Final = {RecordKind.CLAIM: "parts", RecordKind.RELEASE: "notes"}

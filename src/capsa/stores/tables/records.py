@@ -11,7 +11,7 @@ from capsa.core.ids import ID_SIZE, BlockId, NetworkId
 from capsa.core.signatures import decode_signed
 from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import FormatError
-from capsa.stores.queries import Place
+from capsa.stores.tables.queries import Place
 
 Value: TypeAlias = ClaimPart | ReleaseNote | tuple[BlockId, ...] | None
 """What a record's payload means: nothing more for a block, ids for a hold, a discard or the bin."""

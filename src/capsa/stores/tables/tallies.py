@@ -12,7 +12,7 @@ import apsw
 from msgspec import Struct
 
 from capsa.core.store.segments import record_size
-from capsa.stores.queries import Place
+from capsa.stores.tables.queries import Place
 
 _TOTALS: Final = """
 UPDATE totals SET blocks = blocks + ?, size = size + ?, binned = binned + ?, binned_size = binned_size + ?

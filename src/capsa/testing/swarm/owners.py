@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
-from capsa.client.puts.jobs import PutOptions, Stored
+from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError
 from capsa.testing.swarm.cluster import Cluster

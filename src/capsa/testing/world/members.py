@@ -17,8 +17,8 @@ from capsa.client.catalog.current import Owner
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.client.puts.sources import StreamSource
+from capsa.client.scan.jobs import Job, PutOptions, Stored
+from capsa.client.scan.sources import StreamSource
 from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
 from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.core.files.caps import Cap

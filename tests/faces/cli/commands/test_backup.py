@@ -17,7 +17,7 @@ from capsa.api.runtime import SystemClock
 from capsa.api.schedule.run import run_once
 from capsa.api.schedule.status import read_records
 from capsa.client.files.mount_table import read_mounts
-from capsa.client.puts import mounts
+from capsa.client.scan import mounts
 from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.errors import UsageError
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write

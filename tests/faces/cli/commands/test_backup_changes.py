@@ -16,7 +16,7 @@ from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.mount.volume import open_volume
 from capsa.api.schedule.run import keep_folder
-from capsa.client.puts import sources
+from capsa.client.scan import sources
 from capsa.core.schedule import FolderHistory, RunOrder
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import MANY, night

@@ -17,7 +17,7 @@ import capsa
 from capsa.api.runtime import SystemClock
 from capsa.client.files.mount_table import read_mounts
 from capsa.client.gets import target_file
-from capsa.client.puts import mounts
+from capsa.client.scan import mounts
 from capsa.core.files.attributes import ACCESS_ACL
 from capsa.core.snapshots.selector import ID_SHOWN
 from tests.core.files.test_attributes import acl

@@ -11,8 +11,8 @@ from collections import Counter
 import pytest
 
 from capsa.client.catalog import contents
+from capsa.client.changes.detector import ChangeDetector
 from capsa.client.link import HomeLink
-from capsa.client.puts.changes import ChangeDetector
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.variants import few
 
@@ -25,7 +25,7 @@ CACHE_TAG = "Signature: 8a477f597d28d172789f06886806bc55\n"
 @pytest.fixture
 def compared(ann, monkeypatch):
     """Let files count as old at once, and back up `docs`; return the set of the keys that are compared after that."""
-    monkeypatch.setattr("capsa.client.puts.sources.RACY_NS", 0)
+    monkeypatch.setattr("capsa.client.scan.sources.RACY_NS", 0)
     write(ann.docs, {"build/CACHEDIR.TAG": CACHE_TAG, "build/object": "o"})
     ann.backup()
     keys, detect = set(), ChangeDetector.detect

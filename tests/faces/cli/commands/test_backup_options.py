@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.client.puts.sources import Fingerprint
+from capsa.client.scan.sources import Fingerprint
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
 from tests.faces.cli.commands.test_backup_changes import reasons

@@ -14,13 +14,13 @@ from tests.faces.cli.networks import Network
 
 NOT_NEEDED = {
     "what puts": {
-        "capsa.client.catalog.writer",
+        "capsa.client.commit.writer",
         "capsa.client.puts.file_writer",
-        "capsa.client.puts.changes",
-        "capsa.client.puts.sealer",
-        "capsa.client.puts.sources",
-        "capsa.client.puts.upload",
-        "capsa.client.puts.walk",
+        "capsa.client.changes.detector",
+        "capsa.client.encode.sealer",
+        "capsa.client.scan.sources",
+        "capsa.client.encode.upload",
+        "capsa.client.scan.walk",
         "capsa.core.catalog.update",
         "capsa.core.claims",
     },

@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from capsa.client.puts import walk
-from capsa.client.puts.jobs import BATCH_FILES
-from capsa.client.puts.sources import FileSource
+from capsa.client.scan import walk
+from capsa.client.scan.jobs import BATCH_FILES
+from capsa.client.scan.sources import FileSource
 from capsa.errors import from_os_error
 from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import command
@@ -143,7 +143,7 @@ def test_what_cannot_be_understood_stores_nothing(capsa: Capsa, photos: Path, wo
 def test_each_file_has_a_line_and_a_repeat_reads_none_of_them(
     capsa: Capsa, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsa.client.puts.sources.RACY_NS", -(10**12))  # as if the files were there for long
+    monkeypatch.setattr("capsa.client.scan.sources.RACY_NS", -(10**12))  # as if the files were there for long
     (photos / "empty").mkdir()
     (photos / "link").symlink_to("/etc/passwd")
     os.mkfifo(photos / "pipe")

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots import forget
-from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.errors import UnreachableError
 from capsa.faces.cli.commands.snapshots import tell_apart
 from tests.faces.cli.inprocess import run, run_well

@@ -14,21 +14,12 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import KeysState, peer_of
 from capsa.client.link import HomeLink
-from capsa.core.control.status import (
-    MISPLACED,
-    AwayLine,
-    CareReply,
-    NamedNode,
-    PeerLine,
-    Peers,
-    PeersReply,
-    SlowedOwner,
-    StatusReply,
-)
+from capsa.core.control.status import MISPLACED, CareReply, PeerLine, Peers, PeersReply, SlowedOwner, StatusReply
 from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.health.files import FileFacts
 from capsa.core.health.verdict import HealthFacts, judge
 from capsa.core.ids import format_id
+from capsa.core.members.named_nodes import AwayLine, NamedNode
 from capsa.core.text.times import moment
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines

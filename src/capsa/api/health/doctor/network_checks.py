@@ -29,6 +29,7 @@ from capsa.core.health.diagnosis.routes import check_routes
 from capsa.core.health.files import is_resting
 from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
@@ -97,7 +98,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
         return [*findings, *verdict.findings], verdict
 
 
-async def _without_secret(link: HomeLink) -> Sequence[q.NamedNode]:
+async def _without_secret(link: HomeLink) -> Sequence[NamedNode]:
     """Return the nodes that cannot take the network's new secret, if there is one and they may still use the old."""
     try:
         reply = await link.ask(ChangeSecret(), SecretChanged)
@@ -156,5 +157,5 @@ def _peer(line: q.PeerLine) -> judge.Peer:
     return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_resting(line))
 
 
-def _called(line: q.PeerLine | q.NamedNode) -> str:
+def _called(line: q.PeerLine | NamedNode) -> str:
     return line.name or format_id(line.node)[:12]

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.api.copies.holders import Holders
-from capsa.api.publications import sharing
+from capsa.api.files import sharing
 from capsa.api.results import CopiedFile, File, StoredFile, TrashEntry, Version
 from capsa.api.snapshots.point_in_time import look_back
 from capsa.core.files.names import spellings

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.puts.jobs import PutOptions
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.ids import OwnerId
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content

@@ -13,7 +13,7 @@ from capsa.core.members.statements import Revocation, digest, read_statement
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.signatures import Signed, encode_signed
 from capsa.net.session import Session
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.watched import WatchedNode
 from capsa.testing.swarm.violations import Invariant, violated

@@ -12,7 +12,7 @@ from capsa.core.wire.envelope import Codec
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node
-from capsa.node.peers.stack import PeerStack
+from capsa.node.peer_stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.testing.world.members import Member
 

@@ -12,10 +12,10 @@ from typing import Final
 
 from capsa.client.bin.listing import removed_of
 from capsa.client.bin.restorer import RestoreRequest
-from capsa.client.packs.compactor import Compactor
-from capsa.client.packs.survey import Rules, Survey
-from capsa.client.puts.jobs import PutOptions, Stored, ignore_progress
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.compaction.compactor import Compactor
+from capsa.client.compaction.survey import Rules, Survey
+from capsa.client.listings.snapshots import read_snapshots
+from capsa.client.scan.jobs import PutOptions, Stored, ignore_progress
 from capsa.core.catalog.moves import Route
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.pack_usage import Rewrite

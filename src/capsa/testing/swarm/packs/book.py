@@ -10,7 +10,7 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.client.gets.reader import FileReader
-from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.ids import BlockId, ClaimId

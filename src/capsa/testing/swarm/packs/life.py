@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from capsa.client.catalog.versions import version_id
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.core.claims import PAGE_MARK
 from capsa.errors import UnreachableError
 from capsa.testing.swarm.accounts import Account, account_for

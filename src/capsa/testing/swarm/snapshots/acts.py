@@ -11,8 +11,8 @@ from itertools import count
 from typing import Final, TypeAlias
 
 from capsa.client.bin.restorer import RestoreRequest
-from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, read_snapshots
+from capsa.client.scan.jobs import PutOptions
 from capsa.core.snapshots.record import SnapshotState
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content

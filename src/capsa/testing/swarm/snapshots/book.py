@@ -8,7 +8,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct, field
 
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 from unittest import mock
 
-from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, read_snapshots
 from capsa.core.catalog.update import PAGE_SIZE_MIN, insert
 from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.contents import look_for_plaintext
@@ -135,5 +135,5 @@ def live_snapshots(plan: SnapshotsPlan) -> Account:
     async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
         await SnapshotsLife(world, plan, troubles).live()
 
-    with mock.patch("capsa.client.catalog.recorder.insert", partial(insert, page_size_max=PAGE_SIZE_MIN)):
+    with mock.patch("capsa.client.commit.recorder.insert", partial(insert, page_size_max=PAGE_SIZE_MIN)):
         return account_for(plan.seed, len(plan.devices), (str(act.does) for act in plan.acts), main)

@@ -28,7 +28,7 @@ from capsa.api.schedule.status import KeptRecords, read_records, write_records
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.restores import check_restores
-from capsa.client.puts.jobs import ignore_progress
+from capsa.client.scan.jobs import ignore_progress
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId
 from capsa.core.schedule import FolderRule, Run, RunOrder, history_of

@@ -20,7 +20,7 @@ from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.client.catalog.current import CatalogLostError
-from capsa.client.writes.intake import IntakeRoom
+from capsa.client.encode.intake import IntakeRoom
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels
 from capsa.core.files.pages import DEFAULT_SHAPE

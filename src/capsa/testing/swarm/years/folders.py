@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Final
 from unittest import mock
 
-from capsa.client.puts.attributes import AttributeReader
-from capsa.client.puts.sources import Fingerprint
+from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.sources import Fingerprint
 from capsa.core.files.attributes import Account, Attributes
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.years.cast import LARGE

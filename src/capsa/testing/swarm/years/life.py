@@ -185,7 +185,7 @@ def live_years(plan: YearsPlan) -> Account:
     story = list[str]()
     with (  # intervals that are not among a node's settings are shortened, too
         scratch_folder() as scratch,
-        mock.patch("capsa.node.peers.uptime._LOOK_SECONDS_MIN", QUICK.replicate),
+        mock.patch("capsa.node.uptime._LOOK_SECONDS_MIN", QUICK.replicate),
         mock.patch("capsa.api.backup.pipeline._COPIES_S", QUICK.replicate),
         mock.patch("capsa.node.blocks.sender._REFUSED_SECONDS", QUICK.repair_after),
         mock.patch("capsa.api.copies.compaction._FREED_MIN", 0),  # else weekly compaction skips such small packs

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from capsa.client.snapshots.lookup import FOLDER
+from capsa.client.listings.snapshots import FOLDER
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, open_root
 from capsa.core.catalog.pages import Page, PageRef, Steps, open_page

@@ -1,0 +1,305 @@
+"""Detect, before anything is encrypted, whether each file of a batch is new, unchanged or changed.
+
+Files with remembered fingerprints are not opened. Of the others, only those are read whose keys hold something.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping, Sequence
+from contextlib import closing
+from enum import StrEnum
+from shlex import quote
+from typing import Final, TypeAlias
+
+from blake3 import blake3
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.claim.journal import Journal, SeenFile
+from capsa.client.commit.changes import ClashError
+from capsa.client.commit.writer import Catalog
+from capsa.client.encode.roots import RootReader
+from capsa.client.scan.jobs import Job, check_put_key
+from capsa.client.scan.sources import READ_SIZE, STEP_SIZE, Fingerprint
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.notes import attributes_of
+from capsa.core.files.pages import MODE_MAX, Kind, Root
+from capsa.core.ids import ClaimId
+from capsa.errors import CapsaError, UsageError
+from capsa.runtime import Clock, Lane, Workers
+
+COMPARED_TOGETHER: Final = 64
+"""Files that are opened and, if small, read in one job."""
+
+_Pair: TypeAlias = tuple[Job, VersionEntry]
+
+
+class What(StrEnum):
+    """How a file compares to the version under its key."""
+
+    NEW = "new"
+    UNCHANGED = "unchanged"
+    LOST = "lost"
+    """The same bytes, but no node has the stored ones now."""
+    CHANGED = "changed"
+
+
+class FileStatus(Struct, frozen=True):
+    """The result for one file: `what`, or else `error`.
+
+    `version` is the one under its key. `seen` is the fingerprint to remember of an unchanged file, if a later change
+    would show in it. `metadata` is set if an unchanged file has another time or other permission bits than are stored:
+    its new ones. `not_private` is set if a private version is wanted, and the one that may have the same bytes is not.
+    """
+
+    job: Job
+    what: What | None = None
+    version: VersionEntry | None = None
+    error: CapsaError | None = None
+    seen: SeenFile | None = None
+    metadata: Fingerprint | None = None
+    not_private: bool = False
+
+
+class ChangeDetector:
+    """Detects changes by the catalog, by the fingerprints in the home's journal, and by reading files."""
+
+    def __init__(
+        self, catalog: Catalog, journal: Journal, roots: RootReader, *, workers: Workers, clock: Clock
+    ) -> None:
+        self._catalog = catalog
+        self._journal = journal
+        self._roots = roots
+        self._workers = workers
+        self._clock = clock
+
+    async def detect(self, jobs: Sequence[Job], *, reread: bool, once: bool = False) -> list[FileStatus]:
+        """Return the statuses of jobs with distinct keys, in order.
+
+        A source that is not repeatable is read only if it is needed this `once`; else it counts as new.
+        """
+        statuses: dict[str, FileStatus] = {}
+        good: list[Job] = []
+        for job in jobs:
+            try:
+                check_put_key(job.key)
+            except UsageError as error:
+                statuses[job.key] = FileStatus(job, error=error)
+            else:
+                good.append(job)
+        contents = await self._catalog.contents()
+        key_statuses = await contents.survey(job.key for job in good)
+        held: list[_Pair] = []
+        unread: list[VersionEntry] = []
+        for job in good:
+            key_status = key_statuses[job.key]
+            current = next(iter(key_status.metadata), None) if job.folder_metadata else key_status.current
+            reason = await self._clash(job, key_status)
+            if reason is None and once and job.size is None and job.repeatable:
+                reason = await self._failure(job)  # it may not exist
+            if reason is not None:
+                statuses[job.key] = FileStatus(job, error=reason)
+            elif current is None or not (job.repeatable or once):
+                statuses[job.key] = FileStatus(job, What.NEW, current)
+                unread += [] if current is None else [current]
+            else:
+                held.append((job, current))
+        known = {} if reread else await self._recall(held)
+        for key in await self._catalog.find_lost([version for job, version in held if job.key in known]):
+            del known[key]
+        doubted = (version for job, version in held if contents.partial or job.key not in known)
+        released = await self._catalog.give_up_released([*doubted, *unread])
+        for job, version in held:
+            if version.claim in released:
+                known.pop(job.key, None)
+            elif job.key in known:
+                statuses[job.key] = FileStatus(job, What.UNCHANGED, version, metadata=known[job.key])
+        unknown = [(job, version) for job, version in held if job.key not in known]
+        for some in batched(unknown, COMPARED_TOGETHER, size_max=STEP_SIZE, size=lambda pair: pair[1].size):
+            compared = await self._compare(some)
+            for status in await self._compare_modes(compared if once else await self._prove(compared, released)):
+                statuses[status.job.key] = status
+        await self._catalog.prove(unread)  # one of them may have the same bytes
+        return [statuses[job.key] for job in jobs]
+
+    async def _recall(self, held: Sequence[_Pair]) -> dict[str, Fingerprint | None]:
+        """Return the keys of unchanged files, with fingerprints if time or permissions are not the stored ones."""
+        fingerprinted = {job.key: (job.fingerprint, version) for job, version in held if job.fingerprint is not None}
+        seen = [SeenFile(key, fingerprint, version.id) for key, (fingerprint, version) in fingerprinted.items()]
+        same = await self._journal.recall(seen)
+        other = await self._journal.recall([replace(one, other_mode=True) for one in seen if one.key not in same])
+        return {
+            key: fingerprint if key in other or not fingerprint.has_mtime(version.mtime_ns) else None
+            for key, (fingerprint, version) in fingerprinted.items()
+            if key in same or key in other
+        }
+
+    async def _failure(self, job: Job) -> CapsaError | None:
+        """Return why a file cannot be opened; None if it can."""
+        try:
+            await self._workers.run(Lane.SEAL, _kind_of, job)
+        except CapsaError as error:
+            return error
+        return None
+
+    async def _clash(self, job: Job, key_status: KeyStatus) -> CapsaError | None:
+        """Return why another key prevents storing this one. For some keys, it depends on the kind of file."""
+        clash = key_status.clash(Kind.FOLDER)
+        if job.folder_metadata:
+            is_taken = key_status.current is not None and key_status.current.kind is not Kind.FOLDER
+            clash = job.key if is_taken else clash
+        elif clash is None and key_status.below is not None:
+            try:
+                kind = await self._workers.run(Lane.SEAL, _kind_of, job) if job.repeatable else Kind.FILE
+            except CapsaError as error:
+                return error
+            clash = key_status.clash(kind)
+            if clash is not None and kind is Kind.LINK:
+                return LinkClashError(job.key, clash)
+        elif clash is not None and job.repeatable and (failure := await self._failure(job)) is not None:
+            return failure  # do not replace anything by a file that cannot be read
+        return None if clash is None else ClashError(job.key, clash)
+
+    async def _compare(self, pairs: Sequence[_Pair]) -> list[FileStatus]:
+        now_ns = int(self._clock.now() * 1e9)
+        statuses = []
+        for (job, version), outcome in zip(pairs, await self._outcomes(pairs), strict=True):
+            if isinstance(outcome, CapsaError):
+                statuses.append(FileStatus(job, error=outcome))
+                continue
+            fingerprint = outcome.source.fingerprint
+            seen = (
+                None
+                if fingerprint is None or fingerprint.is_racy(now_ns)
+                else SeenFile(job.key, fingerprint, version.id)
+            )
+            what = What.UNCHANGED if outcome.same else What.CHANGED
+            statuses.append(FileStatus(job, what, version, seen=seen, metadata=fingerprint))
+        return statuses
+
+    async def _compare_modes(self, statuses: Sequence[FileStatus]) -> list[FileStatus]:
+        """Drop `metadata` unless the file is unchanged, and its time or permission bits differ from the stored ones."""
+        unchanged = [one for one in statuses if one.what is What.UNCHANGED and one.metadata and one.version]
+        roots = await self._roots.read([one.version for one in unchanged if one.version and not _has_its_mode(one)])
+        return [_with_metadata(one, roots) for one in statuses]
+
+    async def _prove(self, statuses: Sequence[FileStatus], released: Container[ClaimId]) -> list[FileStatus]:
+        """Mark unchanged files as lost if no node keeps their blocks; forget fingerprints of incomplete ones."""
+        same = [status.version for status in statuses if status.what is What.UNCHANGED and status.version]
+        found = await self._catalog.prove(same)
+        proven = []
+        for status in statuses:
+            copies = found.get(status.version.claim) if status.version else None
+            if status.what is not What.UNCHANGED or status.version is None:
+                proven.append(status)
+            elif status.version.claim in released or (copies is not None and not copies.durable):
+                proven.append(replace(status, what=What.LOST, seen=None))
+            else:
+                proven.append(replace(status, seen=None) if copies is not None and copies.under_replicated else status)
+        return proven
+
+    async def _outcomes(self, pairs: Sequence[_Pair]) -> list[_Comparison | CapsaError]:
+        if len(pairs) > 1:
+            return await self._workers.run(Lane.SEAL, _compare_all, pairs)
+        try:
+            comparison = await self._workers.run(Lane.SEAL, _Comparison, *pairs[0])
+            with closing(comparison.source):
+                while await self._workers.run(Lane.SEAL, comparison.step):
+                    pass
+        except CapsaError as error:
+            return [error]
+        return [comparison]
+
+
+class _Comparison:
+    """Compares one job's source with a version. Runs on a lane; raises as opening and reading do.
+
+    Call `step` until it returns false; then `same` has the result. Always close the `source`.
+    """
+
+    def __init__(self, job: Job, version: VersionEntry) -> None:
+        self.same = False
+        self.source = job.open()
+        self._version = version
+        self._hasher = blake3()
+        self._read = 0
+
+    def step(self) -> bool:
+        """Read on; return whether there is more."""
+        source, version = self.source, self._version
+        if source.kind is not version.kind or (source.size is not None and source.size != version.size):
+            return False
+        if source.kind is not Kind.FILE:
+            self.same = source.digest_without_content() == version.digest
+            return False
+        buffer = memoryview(bytearray(min(version.size + 1, READ_SIZE)))
+        left = STEP_SIZE
+        while left > 0:
+            is_hole = source.skip_hole(len(buffer))
+            count = len(buffer) if is_hole else source.read_into(buffer)
+            self._hasher.update(bytes(count) if is_hole else buffer[:count])
+            self._read += count
+            left -= count
+            if count < len(buffer) or self._read > version.size:
+                self.same = self._read == version.size and self._hasher.digest() == version.digest
+                return False
+        return True
+
+
+def _has_its_mode(status: FileStatus) -> bool:
+    """Whether the attributes of a packed version show that it has the file's permissions: its pack need not be read."""
+    version, attributes = status.version, status.job.attributes
+    return bool(version and version.packing and attributes and attributes == attributes_of(version))
+
+
+def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatus:
+    fingerprint, version = status.metadata, status.version
+    if fingerprint is None or version is None or status.what is not What.UNCHANGED:
+        return replace(status, metadata=None)
+    other_time = not fingerprint.has_mtime(version.mtime_ns)
+    if _has_its_mode(status):
+        return replace(status, metadata=fingerprint if other_time else None)
+    root = roots.get(version.claim)
+    if root is None:  # not available now: the next put compares again
+        return replace(status, seen=None, metadata=fingerprint if other_time else None)
+    other_mode = version.kind is not Kind.LINK and fingerprint.mode & MODE_MAX != root.mode
+    seen = None if status.seen is None else replace(status.seen, other_mode=other_mode)
+    return replace(status, seen=seen, metadata=fingerprint if other_time or other_mode else None)
+
+
+class LinkClashError(ClashError):
+    """A link has taken the place of a folder.
+
+    It may lead to where the files were moved, and holds none. So they make way for it only if a snapshot keeps them.
+    """
+
+    def __init__(self, key: str, other: str) -> None:
+        super().__init__(key, other)
+        self.message = f"{key} is a link now, but files are stored below it: they are kept."
+        self.hint = (
+            f"Store the folder that it leads to with --as {quote(key)}, or move them to the bin with 'capsa rm -r'."
+        )
+        self.args = (self.message,)
+
+
+def _kind_of(job: Job) -> Kind:
+    source = job.open()
+    source.close()
+    return source.kind
+
+
+def _compare_all(pairs: Sequence[_Pair]) -> list[_Comparison | CapsaError]:
+    outcomes: list[_Comparison | CapsaError] = []
+    for job, version in pairs:
+        try:
+            comparison = _Comparison(job, version)
+            with closing(comparison.source):
+                while comparison.step():
+                    pass
+        except CapsaError as error:
+            outcomes.append(error)
+        else:
+            outcomes.append(comparison)
+    return outcomes

@@ -1,0 +1,120 @@
+"""What a put found in its folders, so that a snapshot can show just that."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capsa.client.catalog.versions import version_id
+from capsa.client.changes.additions import FolderState, is_later
+from capsa.client.scan.jobs import Job
+from capsa.client.scan.mounts import Mounts
+from capsa.client.scan.scanner import Scan
+from capsa.client.scan.walk import Found, ListedFolders
+from capsa.core.catalog.disk_names import is_within
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.hash_set import HashSet
+from capsa.errors import CapsaError, NotFoundError
+
+
+class Findings:
+    """The keys that one put met. Of those that it stored it has only hashes, since they may be millions.
+
+    After an incremental scan, the put meets only the changes, and the unchanged files count as found and stored.
+    """
+
+    def __init__(self) -> None:
+        self._stored = HashSet()
+        self._versions = HashSet()
+        self.failed: set[str] = set()
+        """Files and folders that could not be read or stored."""
+        self.passed: set[str] = set()
+        """Those that keep their last versions although they were not found, as when their disk is away."""
+        self.changing: set[str] = set()
+        """Files that changed while they were read, and are stored as they were read."""
+        self.folders = ListedFolders()
+        self._met = HashSet()
+        self.skipped: dict[str, str] = {}
+        """By key, why something is never stored."""
+        self.mounts: dict[str, Mounts] = {}
+        """By the path of each folder, its file systems when the put entered it."""
+        self.scan: Scan | None = None
+        self.catalog: FolderState = {}
+        """The state of the catalog when an incremental scan began."""
+        self.snapshot = ""
+        """The id of a snapshot that shows the unchanged files as they are, if there is one."""
+
+    @property
+    def changed_keys(self) -> set[str] | None:
+        """Return the only keys that may differ from that `snapshot`; None if any may."""
+        return self.scan.changed_keys if self.scan and self.scan.is_incremental else None
+
+    def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: str = "") -> None:
+        """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found.
+
+        `version` is the id of the version that has what was read.
+        """
+        if error is None:
+            self._stored.add((key, is_folder))
+            self._versions.add(version)
+        if error is None or isinstance(error, NotFoundError):
+            self.failed.discard(key)
+        else:
+            self.failed.add(key)
+        if (changed := self.changed_keys) is not None:  # it may have appeared after the scan
+            changed.add(key)
+
+    def is_new(self, found: Found) -> bool:
+        """Note what a walk has found; return False if an earlier walk of this put has dealt with it."""
+        if not isinstance(found, Job):
+            return found.key not in self.failed and found.key not in self.skipped
+        if not found.is_folder and self._is_unchanged(found.key):
+            return False
+        file = found.key, found.fingerprint and found.fingerprint.inode
+        if file in self._met:
+            return (found.key, found.folder_metadata) not in self._stored and found.key not in self.failed
+        self._met.add(file)
+        return True
+
+    def has(self, key: str) -> bool:
+        """Whether a file or folder was found, and is stored."""
+        return (key, False) in self._stored or (key, True) in self._stored or self._is_unchanged(key)
+
+    def was_read(self, version: VersionEntry) -> bool:
+        """Whether this version has what the put found on the disk."""
+        if self._is_unchanged(version.key):
+            return not is_later(version.dot, self.catalog)
+        return version_id(version) in self._versions
+
+    def shows(self, version: VersionEntry) -> bool:
+        """Whether the snapshot has a current version: it was found, or it is the last of one that was not read."""
+        if self.scan and self.scan.is_unchanged(version.key):
+            return version.is_folder_metadata == self.scan.has_entries(version.key)
+        if (version.key, version.is_folder_metadata) in self._stored:
+            return True
+        return any(is_within(version, keys) for keys in (self.failed, self.passed) if keys)
+
+    def _is_unchanged(self, key: str) -> bool:
+        return self.scan is not None and self.scan.is_unchanged(key)
+
+    # --- for the next backup
+
+    def doubt(self, key: str) -> None:
+        """Have the next backup compare a file or folder, whatever its status is."""
+        if self.scan is not None:
+            self.scan.doubt(key)
+
+    def check_shown(self, key: str, shown: Sequence[VersionEntry]) -> None:
+        """Doubt a key unless the snapshot shows for it exactly what the scan found and the put read."""
+        if self.scan is not None and not self.scan.is_unchanged(key):
+            is_right = self.scan.has(key) and all(map(self.was_read, shown)) if shown else not self.has(key)
+            if not is_right:
+                self.scan.doubt(key)
+
+    def doubt_missing(self) -> None:
+        """Doubt all that the scan found and the put did not store as it is."""
+        assert self.scan is not None
+        for key in (*self.failed, *self.changing):
+            self.scan.doubt(key)
+        for key in self.scan.keys_to_compare():
+            if not self.has(key):
+                self.scan.doubt(key)

@@ -1,0 +1,121 @@
+"""Decide what a put does with each file of a batch, given how it compares with the catalog. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct, field
+
+from capsa.client.catalog.current import Owner
+from capsa.client.changes.detector import FileStatus, What
+from capsa.client.scan.jobs import (
+    Job,
+    Preview,
+    PutOptions,
+    StoragePolicy,
+    Stored,
+)
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.histories import exists_already
+from capsa.core.catalog.labels import NO_LABELS, labels_of
+from capsa.core.catalog.notes import attributes_of, describe
+from capsa.core.files.attributes import look_alike
+from capsa.errors import CapsaError
+
+
+class BatchPlan(Struct):
+    """The files of one batch, by what is to be done with them."""
+
+    jobs: list[Job]
+    to_send: list[FileStatus] = field(default_factory=list)
+    to_redate: list[FileStatus] = field(default_factory=list)
+    """Unpacked files with only a new time or new permissions. They need a new root page, and no content."""
+    to_note: list[VersionEntry] = field(default_factory=list)
+    """Versions in which only the attributes differ, with their new ones."""
+    unchanged: list[VersionEntry] = field(default_factory=list)
+    touched: set[str] = field(default_factory=set)
+    """The keys of the files that have the stored bytes, but another time, other permissions or other attributes."""
+    refused: list[Stored] = field(default_factory=list)
+
+
+class PutRules:
+    """The rules of one put, by its options."""
+
+    def __init__(self, options: PutOptions, owner: Owner) -> None:
+        self._options = options
+        self._owner = owner
+        copies = owner.copies if options.copies is None else options.copies
+        self.least = StoragePolicy(copies, max(0, options.retain_until - options.retain_slack))
+        """The copies and retention that an existing version must have to stay as it is."""
+
+    def plan(self, statuses: Sequence[FileStatus]) -> BatchPlan:
+        plan = BatchPlan([status.job for status in statuses])
+        for status in statuses:
+            job, version = status.job, status.version
+            if (error := self._refusal(status)) is not None:
+                plan.refused.append(Stored(job.key, error=error))
+            elif version is None or status.what is not What.UNCHANGED:
+                plan.to_send.append(status)
+            else:
+                self._plan_unchanged(plan, status, version)
+        return plan
+
+    def _plan_unchanged(self, plan: BatchPlan, status: FileStatus, version: VersionEntry) -> None:
+        job, least = status.job, self.least
+        has_enough = (
+            least.copies <= self._owner.copies_of(version.copies) and least.retain_until <= version.retain_until
+        )
+        if self._has_new_metadata(status):  # a packed file is read again, and its chunks are recognised
+            (plan.to_send if version.packing else plan.to_redate).append(status)
+        elif has_enough and not status.not_private:
+            plan.unchanged.append(version)
+        else:
+            plan.to_send.append(status)
+        if _looks_different(status):
+            plan.touched.add(job.key)
+        has_other_attributes = job.attributes and job.attributes != attributes_of(version)
+        if has_other_attributes and status.metadata is None and self._renews(job) and labels_of(version) is NO_LABELS:
+            plan.to_note.append(describe(version, job.attributes))
+
+    def preview(self, status: FileStatus) -> Preview:
+        """Return what a put would do with one file."""
+        size = status.version.size if status.version and status.what is What.UNCHANGED else status.job.size
+        what = status.what.value if status.what else None
+        return Preview(status.job.key, size or 0, what, self._refusal(status), _looks_different(status))
+
+    def policy(self, status: FileStatus, *, private: bool = False) -> StoragePolicy:
+        """Return how to keep a file: no worse than the same bytes before; by default in as many copies as its key."""
+        version, options, copies = status.version, self._options, self.least.copies
+        if version is None:
+            return StoragePolicy(copies, options.retain_until, private)
+        retained = version.retain_until if status.what in (What.UNCHANGED, What.LOST) else 0
+        return StoragePolicy(
+            max(copies, version.copies) if status.what is What.UNCHANGED or options.copies is None else copies,
+            max(options.retain_until, retained),
+            private,
+            beside=version.digest if status.not_private else None,
+            follows=version,
+            new_metadata=self._has_new_metadata(status),
+        )
+
+    def _renews(self, job: Job) -> bool:
+        """Whether new metadata is stored; that of folders always is."""
+        return self._options.new_version or job.folder_metadata
+
+    def _has_new_metadata(self, status: FileStatus) -> bool:
+        """Whether nothing but its time or permission bits make it a new version."""
+        is_same = status.what is What.UNCHANGED and not status.not_private
+        return is_same and status.metadata is not None and self._renews(status.job)
+
+    def _refusal(self, status: FileStatus) -> CapsaError | None:
+        """Return why a file is not stored, as far as this is known before it is opened; None if it is."""
+        if status.what is What.CHANGED and not self._options.new_version:
+            return exists_already(status.job.key)
+        return status.error
+
+
+def _looks_different(status: FileStatus) -> bool:
+    """Whether the key holds these bytes, but with another time, other permission bits or other attributes."""
+    if status.metadata is not None or status.version is None or status.what is not What.UNCHANGED:
+        return status.metadata is not None
+    return not look_alike(status.job.attributes, attributes_of(status.version))

@@ -1,0 +1,192 @@
+"""Hand blocks to the home's node, and sign the claims that keep them. Every claim is made here."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TypeAlias
+
+from msgspec import Struct
+
+from capsa.client.batches import abatched
+from capsa.client.files.blocks import BlockInfo
+from capsa.client.link import HomeLink
+from capsa.core.batches import BlockBatch, batched, pack
+from capsa.core.catalog.pages import NewPage
+from capsa.core.claims import PART_BLOCKS_MAX, RELEASE_CLAIMS_MAX, ClaimItem, make_part, make_release
+from capsa.core.control.claims import Adopt
+from capsa.core.control.commands import (
+    Commit,
+    Committed,
+    Done,
+    EndClaims,
+    Keep,
+    Kept,
+    PutsStale,
+    StalePuts,
+)
+from capsa.core.copies.redundancy import Redundancy
+from capsa.core.files.tree import SealedPage
+from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
+from capsa.core.keys import SigningKey
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
+from capsa.errors import CapsaError
+
+SizedBlocks: TypeAlias = Sequence[tuple[BlockId, int]]
+"""The ids of blocks, each with its size in bytes."""
+
+
+class Block(Struct, frozen=True):
+    """An encrypted block; `data` may be in a buffer that is reused once the block was sent."""
+
+    id: BlockId
+    data: memoryview
+
+    @classmethod
+    def of(cls, page: SealedPage | NewPage) -> Block:
+        return cls(page.id, memoryview(page.block))
+
+    @property
+    def sized(self) -> tuple[BlockId, int]:
+        return self.id, len(self.data)
+
+
+class OpenClaim:
+    """A claim that is being made. It is signed in parts, each over at most `PART_BLOCKS_MAX` blocks."""
+
+    __slots__ = ("copies", "durable", "id", "parts", "retain_until", "unsigned")
+
+    def __init__(self, claim: ClaimId, copies: int, retain_until: int = 0, blocks: SizedBlocks = ()) -> None:
+        self.id = claim
+        self.copies = copies
+        self.retain_until = retain_until
+        self.unsigned = list(blocks)
+        """The blocks that no part claims yet."""
+        self.parts = 0
+        """The number of its next part."""
+        self.durable = Redundancy(copies).wanted
+        """The copies of the worst block that is claimed so far, including the home's."""
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the blocks that are claimed so far have all their copies."""
+        return self.durable > self.copies
+
+    def item(self, blocks: SizedBlocks) -> ClaimItem:
+        ids, sizes = zip(*blocks, strict=True)
+        return ClaimItem(self.id, self.copies, self.retain_until, ids, sizes)
+
+
+class Signer:
+    """Signs claim parts for a home and has its node collect the receipts."""
+
+    def __init__(self, link: HomeLink, key: SigningKey, network: NetworkId, home: NodeId) -> None:
+        self._link = link
+        self._key = key
+        self._network = network
+        self._home = home
+
+    async def commit_all(self, claims: Sequence[OpenClaim], *, wait: bool = True) -> None:
+        """Claim the unsigned blocks of many claims, which the home holds. Without `wait` it copies them afterwards."""
+        parts = PartBuilder(partial(self.commit, wait=wait))
+        for claim in claims:
+            for blocks in batched(claim.unsigned, PART_BLOCKS_MAX):
+                await parts.add(claim, blocks)
+        await parts.finish()
+        for claim in claims:
+            claim.unsigned = []
+
+    async def commit_leads_first(self, claims: Sequence[OpenClaim], *, wait: bool) -> None:
+        """As `commit_all`, with the first claim on each pack in a small part of its own.
+
+        When capsa 0.2.0 repairs a part, it sends a block once for each claim on it; but it takes small parts first.
+        """
+        leads = {block: claim for claim in reversed(claims) for block, _ in claim.unsigned}
+        await self.commit_all([*dict.fromkeys(leads.values())], wait=wait)
+        await self.commit_all(claims, wait=wait)
+
+    async def commit(
+        self, number: int, items: Sequence[ClaimItem], elsewhere: Sequence[int] = (), *, wait: bool = True
+    ) -> Sequence[int]:
+        """Sign one part over blocks that the home holds; return the durable copies of each item."""
+        assert not elsewhere
+        part = make_part(self._key, self._network, self._home, number, items)
+        return (await self._link.ask(Commit(part.signed, wait), Committed)).durable
+
+    def adopting(self, *, listed: bool) -> PartBuilder:
+        """Return a builder of parts over blocks that are stored already, which are not sent again. See `Adopt`."""
+
+        async def adopt(number: int, items: Sequence[ClaimItem], elsewhere: Sequence[int]) -> Sequence[int]:
+            part = make_part(self._key, self._network, self._home, number, items)
+            return (await self._link.ask(Adopt(part.signed, tuple(elsewhere), listed=listed), Committed)).durable
+
+        return PartBuilder(adopt)
+
+    async def give_up(self, claims: Sequence[ClaimId]) -> None:
+        """Release those of a command's own claims that are not recorded, so that the home frees their blocks at once.
+
+        If there is no room even for that, or the node is away, the blocks stay for some days, or until the bin is
+        emptied.
+        """
+        with suppress(CapsaError):
+            for some in batched(claims, RELEASE_CLAIMS_MAX):
+                asked = StalePuts(tuple(some))
+                if ended := [ClaimId(claim) for claim in (await self._link.ask(asked, PutsStale)).claims]:
+                    await self._link.ask(EndClaims(make_release(self._key, self._network, ended).signed), Done)
+
+
+class PartBuilder:
+    """Puts the blocks of many claims into as few parts as possible, and has each part signed when it is full."""
+
+    def __init__(self, sign: Callable[[int, Sequence[ClaimItem], Sequence[int]], Awaitable[Sequence[int]]]) -> None:
+        """`sign` gets a part's number, its items, and the indexes of those that are elsewhere; it returns copies."""
+        self._sign = sign
+        self._items: dict[OpenClaim, ClaimItem] = {}
+        self._elsewhere: list[int] = []
+        self._blocks = 0
+
+    async def add(self, claim: OpenClaim, blocks: SizedBlocks, *, elsewhere: bool = False) -> None:
+        """Add at most `PART_BLOCKS_MAX` blocks of a claim. If they are `elsewhere`, the home need not have them."""
+        if claim in self._items or self._blocks + len(blocks) > PART_BLOCKS_MAX:  # a part names a claim once
+            await self.finish()
+        self._elsewhere += [len(self._items)] if elsewhere else []
+        self._items[claim] = claim.item(blocks)
+        self._blocks += len(blocks)
+
+    async def add_all(self, claim: OpenClaim, blocks: AsyncIterable[BlockInfo], *, elsewhere: bool = False) -> None:
+        """Add any number of blocks of a claim, as they are found."""
+        async for some in abatched(((one.block, one.size) async for one in blocks), PART_BLOCKS_MAX):
+            await self.add(claim, some, elsewhere=elsewhere)
+
+    async def finish(self) -> None:
+        """Have the last part signed."""
+        items, elsewhere, self._items, self._elsewhere, self._blocks = self._items, self._elsewhere, {}, [], 0
+        if not items:
+            return
+        number = max(claim.parts for claim in items)
+        for claim in items:
+            claim.parts = number + 1
+        for claim, durable in zip(items, await self._sign(number, [*items.values()], elsewhere), strict=True):
+            claim.durable = min(claim.durable, durable)
+
+
+async def keep_small(
+    link: HomeLink, claim: ClaimId, copies: int, blocks: Iterable[Block], *, spread: bool = True, record: bool = False
+) -> set[BlockId]:
+    """Send blocks of many claims together, pending under one of them; return those that the home did not have.
+
+    Without `spread` they stay at home for now. With `record`, for catalog pages, they are stored on a full disk, too.
+    """
+    new: set[BlockId] = set()
+    for batch in in_messages(blocks, LIST_MAX):
+        ids, sizes, payload = pack(batch)
+        kept = await link.ask(Keep(claim, copies, ids, sizes, spread, record), Kept, payload)
+        new.update(ids[index] for index in kept.new)
+    return new
+
+
+def in_messages(blocks: Iterable[Block], count_max: int) -> Iterator[BlockBatch]:
+    """Yield blocks in batches that fit into one message."""
+    pairs = ((block.id, block.data) for block in blocks)
+    return batched(pairs, count_max, size_max=PAYLOAD_SIZE_MAX, size=lambda pair: len(pair[1]))

@@ -1,0 +1,195 @@
+"""Record the changes of many keys with one head: decide each while no other command can write, and publish."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.claim.signer import Block, OpenClaim
+from capsa.client.commit.folders import folders_around, forget_folders
+from capsa.client.commit.recorder import Cargo, CatalogTransaction, Recorder
+from capsa.client.commit.removal import VERSIONS_MAX
+from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.notes import describe, note_on
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.names import folders_of
+from capsa.core.files.pages import Kind
+from capsa.core.ids import NodeId
+from capsa.errors import BusyError, CapsaError, RefusedError, UnreachableError
+
+UNPLACED: Final = Dot(NodeId(bytes(32)), 0, 0)
+"""Stands for the dot of an entry that is not in the catalog yet."""
+CONDITION_UNKNOWN: Final = "A write with a condition is refused now"
+
+
+class Arrival(Struct):
+    """A new version on its way into the catalog."""
+
+    entry: VersionEntry
+    claim: OpenClaim
+    new_bytes: int = 0
+    """The bytes of its blocks that the home did not have."""
+    root: Block | None = None
+    """Its root page, if that is not at home yet."""
+    is_open: bool = True
+    """Whether its claim is noted in the home's journal."""
+
+
+class Change(Struct, frozen=True):
+    """A change of one key: `decide` sees it as it is when no other command can write, and may refuse by raising.
+
+    If it `has_condition`, it is refused while the catalog has gaps. A version that `needs_holder` fails unless another
+    node has its blocks and its name, or it wants no copies.
+    """
+
+    key: str
+    decide: Callable[[KeyView], Edit]
+    arrival: Arrival | None = None
+    has_condition: bool = False
+    needs_holder: bool = False
+
+
+class Changed(Struct, frozen=True):
+    """What was recorded: the `edit`, and the new `version`; `known_by` as in `HeadSpread`, None if no head was."""
+
+    edit: Edit
+    version: VersionEntry | None = None
+    known_by: int | None = None
+
+
+class Commit:
+    """One head for some changes of different keys. A new folder must come before the files in it."""
+
+    def __init__(self, recorder: Recorder, changes: Sequence[Change]) -> None:
+        self._recorder = recorder
+        self._changes = changes
+        self._tried: dict[str, Changed] = {}
+        """What was on its way when the node went away: it may have been published."""
+        self.refused: dict[str, CapsaError] = {}
+
+    async def run(
+        self, cargo: Callable[[Sequence[Change]], Cargo | None] = lambda changes: None, *, more_follow: bool = False
+    ) -> dict[str, Changed]:
+        """Return what was recorded, by key; the other keys are `refused`. Raises the errors of the node.
+
+        The arrivals must be claimed, except those that are in the `cargo` of the changes that were not refused.
+        """
+
+        async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], int | None]:
+            changes = [change for change in self._changes if change.key not in self.refused]
+            statuses = await _look_up(transaction.before, changes)
+            if self._tried and all(_is_in(one, statuses[key].view) for key, one in self._tried.items()):
+                return self._tried, 1
+            self._tried = await self._add_all(transaction, changes, statuses)
+            accepted = [change for change in changes if change.key in self._tried]
+            spread = await transaction.publish(cargo=cargo(accepted), more_follow=more_follow)
+            return self._tried, spread.known_by if spread else None
+
+        changed, known_by = await self._recorder.transact(record)
+        return {key: replace(one, known_by=known_by) for key, one in changed.items()}
+
+    async def _add_all(
+        self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, KeyStatus]
+    ) -> dict[str, Changed]:
+        changed, files, emptied, now = {}, set[str](), set[str](), self._recorder.clock.now()
+        for change in changes:
+            status = statuses[change.key]
+            if status.above is None and (above := next((one for one in folders_of(change.key) if one in files), None)):
+                status = replace(status, above=above)
+            try:
+                changed[change.key] = one = _add(transaction, change, _decide(transaction, change, status, now), status)
+            except CapsaError as error:
+                self.refused[change.key] = error
+                continue
+            if one.version is not None and one.version.kind is not Kind.FOLDER:
+                files.add(change.key)
+            elif one.version is None and status.view.versions and {*status.view.versions} <= {*one.edit.ended}:
+                emptied.add(change.key)
+        await forget_folders(transaction, folders_around(emptied), emptied, now)
+        return changed
+
+
+async def _look_up(contents: Contents, changes: Sequence[Change]) -> dict[str, KeyStatus]:
+    """Return the status of each key. What lies above and below is read only if a version may come to light."""
+    views = await contents.look_up_all(change.key for change in changes if not change.arrival)
+    statuses = await contents.survey(one.key for one in changes if one.arrival or views[one.key].markers)
+    return {key: KeyStatus(view) for key, view in views.items()} | statuses
+
+
+def _decide(transaction: CatalogTransaction, change: Change, status: KeyStatus, now: float) -> Edit:
+    """Return what a change does, or raise why it is refused."""
+    before, view = transaction.before, status.view
+    if change.has_condition:
+        before.check_whole(CONDITION_UNKNOWN)
+    edit = change.decide(view)
+    shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
+    if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):
+        raise ClashError(change.key, other)
+    check_unretained(change.key, edit.ended, now)
+    if before.gaps and (change.arrival or edit.marker) and not edit.renews:
+        return replace(edit, ended=(), superseded=None)  # they stay as older versions
+    if edit.ended or edit.renews:
+        before.check_whole("Nothing can be removed now")
+    if len(transaction.ended) + sum(isinstance(one, VersionEntry) for one in edit.ended) > VERSIONS_MAX:
+        raise BusyError(f"{change.key} has too many versions to remove at once.", "Try again, or use 'capsa rm'.")
+    return edit
+
+
+def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: KeyStatus) -> Changed:
+    """Add the entries of a change to a head; raises before it adds any."""
+    if edit.has_already:
+        return Changed(edit, edit.has_already)
+    lamport = place_of_renewal(status.view, edit.renews, transaction.lamport) if edit.renews else None
+    transaction.remove(change.key, edit.ended, unlisted=edit.unlisted)
+    version = None
+    if arrival := change.arrival:
+        if old := edit.renews or edit.superseded:
+            transaction.remove(change.key, [old], unlisted=edit.unlisted, release=False)
+            at_once = not edit.renews and arrival.claim.durable > old.copies
+            transaction.replace_claim(old.claim, arrival.claim.id, at_once=at_once)
+        version = transaction.add_version(arrival.entry, lamport)
+        if edit.renews:  # its note must be later than that of the old entry, which has the same root page
+            transaction.entries[-1:] = describe(version, b""), note_on(version, version.dot, transaction.lamport)
+    if edit.marker:
+        marker = replace(edit.marker, dot=transaction.next_dot, lamport=transaction.lamport)
+        transaction.entries.append(marker.as_entry())
+        edit = replace(edit, marker=marker)
+    return Changed(edit, version)
+
+
+def _is_in(changed: Changed, view: KeyView) -> bool:
+    """Whether a key shows that a change of it was published."""
+    if changed.version is not None:
+        return any(one.claim == changed.version.claim for one in (*view.versions, *view.removed, *view.metadata))
+    if changed.edit.marker is not None:
+        return changed.edit.marker in view.markers
+    return not {*changed.edit.ended} & {*view.versions, *view.markers}
+
+
+class NoHolderError(UnreachableError):
+    """No other node has a new file, or its name."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(f"No other computer took {key}: they are off, or full.", "'capsa status' says which.")
+
+
+def is_alone(others_wanted: int, durable: int) -> bool:
+    """Whether a file that wants copies on other nodes would be lost with this computer; `durable` counts its own."""
+    return others_wanted > 0 and durable < 2
+
+
+class ClashError(RefusedError):
+    """One of the two keys would be a folder, but the `other` is a file or a link."""
+
+    def __init__(self, key: str, other: str) -> None:
+        super().__init__(
+            f"{key} cannot be stored: {other} is stored, and a file cannot also be a folder.",
+            "Store it under another key with --as; 'put -r --new-version' moves the old one to the bin.",
+        )
+        self.other = other

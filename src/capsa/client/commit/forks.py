@@ -1,0 +1,117 @@
+"""Find what two copies of a home added to one catalog, so that the recorder can bring both sides into a new chain.
+
+Each step is durable before the next, so a command that is killed, or finds no space, leaves the rest to the next one.
+`capsa.core.catalog.chains` says why a new chain is needed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.client.catalog.current import Branch, CurrentContents
+from capsa.client.commit.folds import TakenOver
+from capsa.core.catalog.branches import missing_from, reconcile
+from capsa.core.catalog.chains import is_closed
+from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
+from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
+from capsa.core.catalog.heads import Head, HeadRef
+from capsa.core.catalog.pages import PageRef
+from capsa.core.control.commands import HeadLockTaken
+from capsa.core.ids import NodeId
+from capsa.errors import IntegrityError, NotFoundError, UnreachableError
+
+_PATIENCE_SECONDS: Final = 10.0
+
+
+def has_forked(before: CurrentContents, device: NodeId) -> bool:
+    """Whether this home can no longer build on the newest head of its chain without losing what other heads have."""
+    newest = before.newest.get(device)
+    if newest is None:
+        return False
+    return is_closed(newest) or any(
+        head.device == device and branch is Branch.BEYOND for head, branch in before.branches.items()
+    )
+
+
+def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
+    """Return the heads of this home's chain that the newest one has all of, or whose pages are lost everywhere.
+
+    A head with lost pages is returned only after its fallback, the complete head that it names, has been copied.
+    """
+    waiting = {head.ref for head, branch in before.branches.items() if branch in (Branch.BEYOND, Branch.AWAY)}
+    return [
+        Fold(head.digest, head.entries)
+        for head, branch in before.branches.items()
+        if branch is Branch.CONTAINED or (branch is Branch.LOST and head.complete not in waiting)
+    ][:FOLDS_MAX]
+
+
+def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
+    """Return the heads of the chains that this home has left, as far as their entries are still to be copied.
+
+    Fallback heads come first, because the node stops listing a fallback once the head that names it is copied.
+    Unreadable branches come before the newest head. Otherwise an unreadable branch would be left as the newest head of
+    its chain, and no command could read the catalog.
+    """
+    fallbacks = {head.complete for head in before.all_heads}
+    heads = (head for head in before.all_heads if head.device in ended and not is_closed(head))
+    unreadable = {head for head, branch in before.branches.items() if branch in (Branch.AWAY, Branch.LOST)}
+    return sorted(heads, key=lambda head: (head.ref not in fallbacks, head not in unreadable))
+
+
+async def take_over_branch(
+    before: CurrentContents, taken: HeadLockTaken, chain: NodeId, ended: Sequence[bytes]
+) -> list[TakenOver]:
+    """Return the next entries to copy from a branch: the first one that can be read.
+
+    Branches are the chains that this home has left (`ended`), and what the newest head of another device lacks: a copy
+    of that home may never run again, and the other one releases pages that both need.
+
+    While a branch is out of reach, the newest head of its chain is copied, but not recorded as finished (`open_heads`
+    says why). Its entries cannot wait: a command could otherwise remove two versions that still share one dot.
+    """
+    heads = open_heads(before, ended) + [
+        head
+        for head, branch in before.branches.items()
+        if branch is Branch.BEYOND and head.device not in (chain, *ended)
+    ]
+    begun = {fold.head: fold.entries for fold in taken.folds}
+    into, out_of_reach = before.roots.get(chain), dict[HeadRef, NodeId]()
+    for head in heads:
+        start = begun.get(head.digest, 0)
+        if start == KEPT_APART:
+            continue
+        unfinished = {device for ref, device in out_of_reach.items() if ref != head.complete}
+        stays_open = head.device in unfinished and head == before.newest[head.device]
+        try:
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                share = await _read_entries(before, head, start, into, is_own=head.device in ended)
+                if not stays_open or share.fold.entries < head.entries:
+                    return [share]
+                # The last entries record no progress, so they are read each time, but copied only once.
+                if missing := await before.drive(missing_from(into, share.entries)):
+                    return [TakenOver(Fold(head.digest, start), tuple(missing))]
+        except NotFoundError:  # no member has these pages: what can be read of them was taken over
+            if not stays_open and head.complete not in out_of_reach:  # else its fallback would be given up, too
+                return [TakenOver(Fold(head.digest, head.entries))]
+        except (UnreachableError, TimeoutError):
+            out_of_reach[head.ref] = head.device
+        except IntegrityError:
+            continue
+    return []
+
+
+async def _read_entries(
+    before: CurrentContents, head: Head, start: int, into: PageRef | None, *, is_own: bool
+) -> TakenOver:
+    """Return the next entries of a branch from position `start` on, as they fit into the catalog at `into`."""
+    source = before.root_of(head)
+    share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
+    entries = list(share.entries)
+    if not is_own:  # the newest tree of another device is not copied, and may use the same dots
+        entries = await before.drive(reconcile(before.roots[head.device], source, entries))
+    entries = await before.drive(reconcile(into, source, entries))
+    done = start + len(share.entries) if share.entries else head.entries
+    return TakenOver(Fold(head.digest, done), tuple(entries))

@@ -1,0 +1,123 @@
+"""Claim and commit the writes of several programs together, so that each has an outcome of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from capsa.client.claim.signer import Block, OpenClaim, keep_small
+from capsa.client.commit.changes import Arrival, Change, Changed, Commit, NoHolderError, is_alone
+from capsa.client.commit.writer import Catalog
+from capsa.errors import CapsaError, NoSpaceError
+from capsa.runtime import flat_task_group
+
+
+class _ApartError(CapsaError):
+    """Files and pages did not get all their copies together."""
+
+
+class _Cargo:
+    """New versions that are not claimed yet."""
+
+    def __init__(self, catalog: Catalog, arrivals: Iterable[Arrival | None]) -> None:
+        self._recorder = catalog.recorder
+        self._journal = catalog.journal
+        self.arrivals = [one for one in arrivals if one and one.claim.unsigned]
+
+    async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
+        """Claim them together with catalog pages; raises `_ApartError` unless that makes all copies."""
+        try:
+            await self.claim(blocks, claims)
+        except NoSpaceError:
+            raise _ApartError("") from None
+        if not all(claim.is_complete for claim in (*claims, *(one.claim for one in self.arrivals))):
+            await self._recorder.release([one.id for one in claims])  # full nodes take pages only by themselves
+            raise _ApartError("")
+
+    async def claim(self, blocks: Sequence[Block] = (), claims: Sequence[OpenClaim] = ()) -> None:
+        """Send their root pages and claim what is left of them, together with further blocks and their claims."""
+        async with flat_task_group() as group:
+            group.create_task(self._note([one for one in self.arrivals if not one.is_open]))
+            for copies in sorted({one.entry.copies for one in self.arrivals}):
+                group.create_task(self._keep([one for one in self.arrivals if one.entry.copies == copies], blocks))
+        await self._recorder.signer.commit_all([*(one.claim for one in self.arrivals), *claims])
+
+    async def _note(self, arrivals: Sequence[Arrival]) -> None:
+        for one in arrivals:
+            one.is_open = True
+        if arrivals:
+            await self._journal.note_open([one.entry.claim for one in arrivals])
+
+    async def _keep(self, arrivals: Sequence[Arrival], blocks: Sequence[Block]) -> None:
+        first, roots = arrivals[0].entry, {one.root.id: one.root for one in arrivals if one.root}
+        new = await keep_small(self._recorder.link, first.claim, first.copies, [*roots.values(), *blocks])
+        for one in arrivals:
+            one.new_bytes += len(one.root.data) if one.root and one.root.id in new else 0
+
+
+class Group:
+    """Changes of keys of which none is the same as another, or lies in it."""
+
+    def __init__(self, catalog: Catalog, changes: Sequence[Change], *, more_follow: bool = False) -> None:
+        """`more_follow` as for `CatalogTransaction.publish`."""
+        self._catalog = catalog
+        self._recorder = catalog.recorder
+        self._changes = changes
+        self._more_follow = more_follow
+        self._outcomes: dict[str, Changed | CapsaError] = {}
+        self.has_all_copies: bool | None = None
+        """Whether its head got all copies; None if it has none."""
+
+    async def record(self, *, hopeful: bool = False) -> list[Changed | CapsaError]:
+        """Return the outcome of each change, in order; one that fails does not stop the rest.
+
+        If it is `hopeful` that all holders take them, small files go with the pages: that saves a round of receipts.
+        """
+        arrivals, copies = [change.arrival for change in self._changes if change.arrival], self._recorder.owner.copies
+        apart = [one for one in arrivals if not (hopeful and one.entry.blocks == 1 and one.entry.copies == copies)]
+        try:
+            try:
+                await self._record(apart)
+            except _ApartError:
+                await self._record([change.arrival for change in self._undecided() if change.arrival])
+        except CapsaError as error:
+            self._outcomes |= {change.key: error for change in self._undecided()}
+        failed = [one for one in arrivals if one.is_open and isinstance(self._outcomes[one.entry.key], CapsaError)]
+        await self._recorder.signer.give_up([one.entry.claim for one in failed])  # unless a head names them
+        return [self._outcomes[change.key] for change in self._changes]
+
+    def _undecided(self) -> list[Change]:
+        return [change for change in self._changes if change.key not in self._outcomes]
+
+    async def _record(self, claimed_first: Sequence[Arrival]) -> None:
+        try:
+            await _Cargo(self._catalog, claimed_first).claim()
+        except CapsaError as error:  # removals go on: they may be what makes room
+            self._outcomes |= {one.entry.key: error for one in claimed_first}
+        for change in self._undecided():
+            if change.arrival and _lacks_holder(change, change.arrival.claim.durable):
+                self._outcomes[change.key] = NoHolderError(change.key)
+        if not (changes := self._undecided()):
+            return
+        commit = Commit(self._recorder, changes)
+        try:
+            changed = await commit.run(self._cargo_of, more_follow=self._more_follow)
+        finally:
+            self._outcomes |= commit.refused
+        for change in self._undecided():
+            self._note(change, changed[change.key])
+
+    def _cargo_of(self, changes: Sequence[Change]) -> _Cargo | None:
+        cargo = _Cargo(self._catalog, (change.arrival for change in changes))
+        return cargo if cargo.arrivals else None
+
+    def _note(self, change: Change, changed: Changed) -> None:
+        copies, known_by = self._recorder.owner.copies, changed.known_by
+        alone = copies > 0 and _lacks_holder(change, known_by or 1)
+        self._outcomes[change.key] = NoHolderError(change.key) if alone else changed
+        if known_by is not None and self.has_all_copies is None:
+            counts = (one.arrival.claim.durable for one in self._changes if one.arrival)
+            self.has_all_copies = min((known_by, *counts)) > copies
+
+
+def _lacks_holder(change: Change, copies: int) -> bool:
+    return change.needs_holder and change.arrival is not None and is_alone(change.arrival.entry.copies, copies)

@@ -1,0 +1,127 @@
+"""Group commit: changes that arrive while others are recorded share the next head."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
+
+from capsa.core.files.names import folders_of
+from capsa.core.messages import LIST_MAX
+from capsa.errors import CapsaError, LostConnectionError
+from capsa.runtime import loop_time, shielded
+
+if TYPE_CHECKING:
+    from capsa.client.commit.changes import Change, Changed
+    from capsa.client.commit.writer import Catalog
+
+_TIDY_SECONDS: Final = 60.0
+_BUSY_SECONDS: Final = 1.0
+"""A commit so soon after another is likely to be followed by more."""
+_GATHER_SHARE: Final = 0.25
+"""Of the time that the last commit took, so much is spent waiting for its writers to come back."""
+_GATHER_SECONDS_MAX: Final = 0.1
+
+
+class _Waiting(Struct):
+    change: Change
+    catalog: Catalog
+    done: asyncio.Future[Changed]
+
+
+class CommitQueue:
+    """The changes of one connection that wait for their commit. It owns the task that records them: `close` it."""
+
+    def __init__(self) -> None:
+        self._waiting: deque[_Waiting] = deque()
+        self._running: asyncio.Task[None] | None = None
+        self._arrived = asyncio.Event()
+        self._expected = 0
+        """How many changes there were at the end of the last commit, its own included."""
+        self._patience = 0.0
+        self._tidied: float | None = None
+        self._hopeful = False
+        self._busy_until = 0.0
+
+    async def submit(self, catalog: Catalog, change: Change) -> Changed:
+        """Record a change, durably, even if the caller is cancelled; raise why it was not. The queue owns its claim."""
+        done: asyncio.Future[Changed] = asyncio.get_running_loop().create_future()
+        self._waiting.append(_Waiting(change, catalog, done))
+        if len(self._waiting) >= self._expected:
+            self._arrived.set()
+        if self._running is None:
+            self._running = asyncio.create_task(self._run())
+        return await shielded(done)
+
+    async def close(self) -> None:
+        """Record no more."""
+        if (running := self._running) is not None:
+            running.cancel()
+            await asyncio.wait([running])
+
+    async def _run(self) -> None:
+        taken: list[_Waiting] = []
+        try:
+            while self._waiting:
+                await self._gather()
+                taken, began = self._take(), loop_time()
+                for one, outcome in zip(taken, await self._record(taken), strict=True):
+                    _tell(one.done, outcome)
+                self._expected = min(LIST_MAX, len(taken) + len(self._waiting))
+                self._patience = min(_GATHER_SECONDS_MAX, _GATHER_SHARE * (loop_time() - began))
+        finally:
+            self._running = None
+            for one in (*taken, *self._waiting):
+                _tell(one.done, LostConnectionError("The home was closed before this was stored.", "Send it again."))
+            self._waiting.clear()
+
+    async def _gather(self) -> None:
+        """Wait a moment for those who were just answered: else they would take turns with the rest, in half groups."""
+        if len(self._waiting) < self._expected:
+            self._arrived.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._patience):
+                    await self._arrived.wait()
+
+    def _take(self) -> list[_Waiting]:
+        """Take the next changes that do not depend on each other: of different keys, of which none lies in another."""
+        taken, left = list[_Waiting](), deque[_Waiting]()
+        keys, folders = set[str](), set[str]()
+        for one in self._waiting:
+            key, above = one.change.key, tuple(folders_of(one.change.key))
+            is_free = key not in keys and key not in folders and keys.isdisjoint(above)
+            (taken if is_free and len(taken) < LIST_MAX else left).append(one)
+            keys.add(key)
+            folders.update(above)
+        self._waiting = left
+        return taken
+
+    async def _record(self, taken: list[_Waiting]) -> list[Changed | Exception]:
+        from capsa.client.commit.group import Group  # here, since every command has a queue, and most only read
+
+        catalog = taken[-1].catalog
+        try:
+            if self._tidied is None or loop_time() - self._tidied > _TIDY_SECONDS:
+                self._tidied = loop_time()
+                with suppress(CapsaError):
+                    await catalog.release_stale()
+            group = Group(catalog, [one.change for one in taken], more_follow=loop_time() < self._busy_until)
+            outcomes = await group.record(hopeful=self._hopeful)
+            self._hopeful = self._hopeful if group.has_all_copies is None else group.has_all_copies
+            self._busy_until = loop_time() + _BUSY_SECONDS
+            return [*outcomes]
+        except Exception as error:  # noqa: BLE001 - it belongs to the callers
+            return [error] * len(taken)
+
+
+def _tell(done: asyncio.Future[Changed], outcome: Changed | Exception) -> None:
+    if done.done():
+        return
+    if isinstance(outcome, Exception):
+        done.set_exception(outcome)
+        done.exception()  # looked at, whether or not the caller still waits
+    else:
+        done.set_result(outcome)

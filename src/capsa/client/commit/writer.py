@@ -1,0 +1,206 @@
+"""Write the owner's catalog through the home's node: encrypt its pages, and sign its heads.
+
+`capsa.client.catalog.contents` reads it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.versions import Expected, version_id
+from capsa.client.claim.journal import Journal
+from capsa.client.commit.changes import Arrival, Change, Commit
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.client.copies.counts import VersionCopies, ask_copies
+from capsa.client.copies.replication import ask_replication, do_all_answer, glance_at_summary
+from capsa.client.copies.verification import prove_each
+from capsa.client.scan.jobs import Stored
+from capsa.core.batches import batched
+from capsa.core.catalog import histories
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.histories import Edit
+from capsa.core.catalog.moves import is_shared, note_of
+from capsa.core.catalog.notes import note_on
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.catalog import FindReleased, ReleasedFound
+from capsa.core.control.commands import PutsStale, StalePuts
+from capsa.core.copies.grades import Grade, Replication
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
+from capsa.core.ids import ClaimId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import (
+    IntegrityError,
+    NotFoundError,
+    SurpriseError,
+    UnknownKindError,
+    UnreachableError,
+)
+
+
+class Catalog:
+    """Reads and writes the owner's catalog from this home."""
+
+    def __init__(self, recorder: Recorder, journal: Journal, *, shape: Shape = DEFAULT_SHAPE) -> None:
+        self.recorder = recorder
+        self.journal = journal
+        self._link = recorder.link
+        self._owner = recorder.owner
+        self._shape = shape
+        self._given_up: set[ClaimId] = set()
+        self._out_of_reach: set[ClaimId] = set()
+        """Those of the versions that were given up which a node that is offline may still have."""
+        self._expected: dict[str, Expected] = {}
+        self._under_replicated: dict[ClaimId, VersionCopies] = {}
+        """The versions that `prove` found to lack copies, until they are reported."""
+
+    async def contents(self) -> CurrentContents:
+        """Return the catalog as it is now."""
+        return await self.recorder.contents()
+
+    async def prove(self, versions: Sequence[VersionEntry]) -> dict[ClaimId, VersionCopies]:
+        """Return the copies of those versions that the home lacks or did not put, by their claims.
+
+        Its node may know nothing of them: another device may have been lost before it sent the first copy, or this home
+        restored from an old backup. Versions without a copy that counts are given up: the same bytes, put again,
+        replace them. Copies on nodes that are offline count, as far as the node knows of them.
+        """
+        proven = await prove_each(self._link, versions, home=self._owner.device, shape=self._shape)
+        known = await ask_replication(self._link, (copies.version.claim for copies in proven if not copies.present))
+        if known and not await do_all_answer(self._link):
+            proven = [_with_offline(copies, known.get(copies.version.claim)) for copies in proven]
+            self._out_of_reach.update(claim for claim, one in known.items() if one.grade is not Grade.LOST)
+        self._given_up.update(copies.version.claim for copies in proven if not copies.durable)
+        self._under_replicated.update(
+            (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.durable
+        )
+        return {copies.version.claim: copies for copies in proven}
+
+    async def find_lost(self, versions: Sequence[VersionEntry]) -> set[str]:
+        """Return the keys of those versions that the node knows to be lost or released. No member is asked."""
+        if not versions or not (await glance_at_summary(self._link)).suspects_loss:
+            return set()
+        known = await ask_replication(self._link, (version.claim for version in versions))
+        return {one.key for one in versions if known[one.claim].grade is Grade.LOST or known[one.claim].released}
+
+    async def give_up_released(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
+        """Give up those versions whose claims were released, as by a removal in missing pages; return their claims.
+
+        They are listed, and their blocks may still be in the bin, but nothing keeps these.
+        """
+        released: set[ClaimId] = set()
+        for claims in batched([version.claim for version in versions], LIST_MAX):
+            with suppress(UnknownKindError):  # a node of an older capsa still runs
+                found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
+                released.update(claims[index] for index in found.indexes)
+        self._given_up |= released
+        return released
+
+    def expect(self, key: str, expected: Expected) -> None:
+        """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected.
+
+        While the catalog has gaps, that is unknown, and they fail with `IncompleteError`.
+        """
+        self._expected[key] = expected
+
+    def put(self, arrival: Arrival, *, further: bool = False, new_metadata: bool = False) -> Change:
+        """Return the change that adds a version as a put does (`capsa.core.catalog.histories.put`)."""
+        key, expected = arrival.entry.key, self._expected.get(arrival.entry.key)
+
+        def decide(view: KeyView) -> Edit:
+            if expected is not None and not expected(None if view.current is None else version_id(view.current)):
+                raise SurpriseError(key)
+            return histories.put(
+                view,
+                arrival.entry,
+                further=further,
+                new_metadata=new_metadata,
+                given_up=self._given_up,
+                out_of_reach=self._out_of_reach,
+            )
+
+        return Change(key, decide, arrival, has_condition=expected is not None)
+
+    async def add(self, changes: Sequence[Change]) -> list[tuple[Stored, VersionEntry | None]]:
+        """Commit versions whose claims are signed; return in order the outcome of each, and its entry unless it failed.
+
+        A key that holds other bytes, or that would be another's folder, fails with a `RefusedError`. If the node
+        restarts meanwhile, all is repeated; existing blocks and claims are not sent again.
+        """
+        commit = Commit(self.recorder, sorted(changes, key=lambda change: change.key))
+        changed = await commit.run()
+        others = [one.edit.has_already for one in changed.values() if one.edit.has_already]  # another put was first
+        kept = {one.key: one for one in await self.describe(others)}
+        outcomes: list[tuple[Stored, VersionEntry | None]] = []
+        for key, arrival in ((change.key, change.arrival) for change in changes):
+            if arrival and (one := changed.get(key)) and one.version:
+                new = Stored.of(one.version, arrival.claim.durable, one.known_by, new_bytes=arrival.new_bytes)
+                outcomes.append((kept.get(key, new), one.version))
+            else:
+                outcomes.append((Stored(key, error=commit.refused[key]), None))
+        return outcomes
+
+    async def describe(self, versions: Sequence[VersionEntry]) -> list[Stored]:
+        """Return the outcomes for versions that are stored already, with their copies as last known."""
+        return [
+            Stored.kept(one.version, self._under_replicated.pop(one.version.claim, one))
+            for one in await ask_copies(self._link, versions, home=self._owner.device)
+        ]
+
+    async def note(self, versions: Sequence[VersionEntry]) -> None:
+        """Record that stored versions have these attributes now."""
+
+        async def add(transaction: CatalogTransaction) -> None:
+            for version in versions:
+                transaction.entries.append(note_on(version, transaction.next_dot, transaction.lamport))
+            await transaction.publish()
+
+        await self.recorder.transact(add)
+
+    async def pin(self, version: VersionEntry) -> VersionEntry:
+        """Record that the cap of a version is handed out: no compaction moves it, and no keep rule removes it.
+
+        Returns the version where it lies now: it may have moved since it was looked up.
+        """
+
+        async def add(transaction: CatalogTransaction) -> VersionEntry:
+            view = await transaction.before.look_up(version.key)
+            now = next((one for one in view.versions if one.id == version.id), version)
+            if not is_shared(view, now):
+                transaction.add_removal(version.key, note_of(now.root, [now.root]))
+                await transaction.publish(renewing=True)
+            return now
+
+        return await self.recorder.transact(add)
+
+    async def release_stale(self) -> None:
+        """Release the claims of puts that were never finished: the result differed, or nobody repeated them for days.
+
+        A home that was restored from an old copy may take finished puts for unfinished ones. So claims in the catalog
+        are not released, and none are unless all of the catalog can be read.
+        """
+        stale = {ClaimId(claim) for claim in (await self._link.ask(StalePuts(), PutsStale)).claims}
+        if stale:
+            with suppress(IntegrityError, NotFoundError, UnreachableError):
+                recorded = await self.recorder.transact(self._recorded)
+                await self.recorder.release(sorted(stale - recorded))
+                await self.recorder.reprieve(sorted(stale & recorded))
+
+    async def _recorded(self, transaction: CatalogTransaction) -> set[ClaimId]:
+        """Return the claims of all versions. The head lock ensures that no newer head of this home is missing."""
+        transaction.before.check_whole("Nothing can be released now")
+        return {
+            version.claim
+            async for view in transaction.before.scan_all()
+            for version in (*view.versions, *view.metadata)
+        }
+
+
+def _with_offline(proven: VersionCopies, known: Replication | None) -> VersionCopies:
+    """Return the copies of a version that no node proves now, with those that offline holders are known to have."""
+    if known is None or known.grade >= Grade.UNKNOWN or not known.remote:
+        return proven
+    return replace(proven, durable=known.remote, wanted=known.goal, offline=known.remote, offloaded=True)

@@ -1,0 +1,7 @@
+"""Compaction: `survey` finds the packs that are mostly dead, and `compactor` moves what lives in them.
+
+`conflicts` resolves what other computers did with those versions meanwhile.
+
+May use, of the packages beside it: `bin`, `catalog`, `claim`, `commit`, `copies`, `encode`, `files`, `listings`,
+`needs`, `puts`, `scan`, `snapshots`.
+"""

@@ -1,0 +1,217 @@
+"""Move what lives in mostly dead packs into new ones, and let go of the old.
+
+A moved version gets a new claim on all its packs, and only when that has its copies does a new entry replace the old
+one; then snapshots are written anew in the same way. Nothing deletes a pack: it goes with its last claim, by way of the
+bin. So at every moment, all that any entry names is claimed. Chunks are not compressed again.
+
+Without a local copy, the old packs are fetched into memory only, and the new ones leave this disk before they are
+recorded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import partial
+from typing import Final, cast
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.claim.signer import OpenClaim
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.compaction.survey import PackedNeed, Series, Survey
+from capsa.client.copies.replication import find_irreplaceable
+from capsa.client.encode.outbox import Outbox, PackClaim
+from capsa.client.encode.piece_index import PieceIndex
+from capsa.client.files.blocks import entries_of
+from capsa.client.needs.offload import ask_room
+from capsa.client.puts.file_writer import Files
+from capsa.client.scan.jobs import Progress
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import Packing, VersionEntry
+from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
+from capsa.core.catalog.notes import attributes_of, describe, with_packing
+from capsa.core.claims import PART_BLOCKS_MAX
+from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep
+from capsa.core.files.chunks import open_root
+from capsa.core.files.pack_usage import Rewrite
+from capsa.core.files.packer import Content, PackedTree, Packer, Piece
+from capsa.core.files.packs import cut_out, unseal_piece
+from capsa.core.files.pages import Kind, PackedRoot, PieceRef
+from capsa.core.files.tree import Metadata, WantedChunk
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.keys import ENTROPY_SIZE, Label
+from capsa.errors import UnreachableError
+from capsa.runtime import flat_task_group
+
+_VERSIONS_MAX: Final = 1000
+"""Versions that are recorded together."""
+
+
+class _Move(Struct, frozen=True):
+    """A version on its way: its new claim, and its new root page."""
+
+    need: PackedNeed
+    claim: PackClaim
+    root: Piece
+
+
+class Compactor:
+    """Carries out one `Rewrite`. The caller lets only one command of a home do so, or change snapshots, at a time."""
+
+    def __init__(self, files: Files, snapshots: SnapshotService, rewrite: Rewrite, progress: Progress) -> None:
+        self._recorder = files.recorder
+        self._link = files.recorder.link
+        self._files = files
+        self._snapshots = snapshots
+        self._rewrite = rewrite
+        self._progress = progress
+        self._index = PieceIndex(self._link, files.recorder.owner, files.entropy, files.shape)
+        self._packers: dict[tuple[int, bool, bool], Packer] = {}
+        self._copied: dict[tuple[Packer, BlockId, int], Piece] = {}
+        """The new pieces, by the places of the old ones: files that shared one go on doing so."""
+        self._moved: dict[Identity, VersionEntry] = {}
+        self._claims: list[ClaimId] = []
+
+    async def run(self, survey: Survey) -> None:
+        """Move all that the survey finds in the packs; raises `UnreachableError` if that would cost copies.
+
+        After any error, or a crash, each version and each snapshot is whole in its old packs or in its new ones.
+        """
+        try:
+            found = [need async for need in survey.users_of(self._rewrite.packs)]
+            found.sort(key=lambda need: (need.version.root, need.version.cap.offset))  # so that each pack is read once
+            for needs in batched(found, _VERSIONS_MAX):
+                await self._move(needs)
+            if self._moved and self._rewrite.series:
+                await self._snapshots.follow(self._moved, cast(Collection[Series], self._rewrite.series))
+        finally:  # all that no entry of the catalog has got: snapshots have claims of their own
+            await self._recorder.signer.give_up(self._claims)
+
+    async def _move(self, needs: Sequence[PackedNeed]) -> None:
+        claims = await self._files.journal.open_again([(one.version.key, one.version.claim) for one in needs])
+        self._claims += claims
+        async with flat_task_group() as group:
+            outbox = Outbox(self._link, self._index, group, spread=True)
+            moves = [await self._copy(need, claim, outbox) for need, claim in zip(needs, claims, strict=True)]
+            for packer in self._packers.values():
+                packer.finish()
+                await outbox.send(packer)
+        new = {identity_of(move.need.version): _moved(move, move.claim.finish()) for move in moves}
+        await self._recorder.signer.commit_all([move.claim.open for move in moves])
+        if await find_irreplaceable(self._link, [(move.need.version.claim, move.claim.open.id) for move in moves]):
+            raise _too_few_copies()
+        await self._drop_local_copies(moves)
+        listed = [move.need.version for move in moves if move.need.series is None]
+        recorded = await self._recorder.transact(partial(_record, listed, new)) if listed else {}
+        self._moved |= new | recorded
+        await self._index.note(row for one in new.values() for row in self._index.rows_of(one))
+
+    async def _drop_local_copies(self, moves: Sequence[_Move]) -> None:
+        """Shed or offload each new claim as the old one was; raises `UnreachableError` unless its copies are proven."""
+        shed: set[ClaimId] = set()
+        if await self._is_any_shed(moves):
+            shed = {move.claim.open.id for move in moves if await self._is_any_shed([move])}
+        remote = {move.claim.open.id for move in moves if move.need.remote}
+        steps = {OffloadStep.SHED: shed, OffloadStep.SPREAD: remote - shed, OffloadStep.FREE: remote - shed}
+        for step, some in steps.items():
+            claims, part = tuple(sorted(some)), 0
+            while claims and (reply := await self._link.ask(Offload(claims, step, part), OffloadReply)).part:
+                if any(claims[place] in remote for place in reply.short):
+                    raise _too_few_copies()
+                part = reply.part
+
+    async def _is_any_shed(self, moves: Sequence[_Move]) -> bool:
+        room = await ask_room(self._link, [move.need.version.claim for move in moves])
+        return room is not None and room.shed
+
+    async def _copy(self, need: PackedNeed, claim_id: ClaimId, outbox: Outbox) -> _Move:
+        """Write the pages of a version anew, and those of its chunks that lie in the old packs."""
+        version, shape = need.version, self._files.shape
+        packer = self._packer(need)
+        claim = PackClaim(self._recorder.signer, outbox, OpenClaim(claim_id, version.copies), wait=True)
+        root = open_root(version.cap, await self._link.fetch(version.root), shape)
+        assert isinstance(root, PackedRoot)
+        if not root.entries:
+            claim.add([piece := packer.add_root(Metadata.of(root), Content.of(root))])
+            claim.add_new(piece)
+            await outbox.send(packer)
+            self._progress(piece.stored)
+            return _Move(need, claim, piece)
+        tree, old_packs = PackedTree(packer), set[BlockId]()
+        async for one in entries_of(version.cap, self._link.fetch, shape):
+            if isinstance(one, WantedChunk) and isinstance(one.entry, PieceRef):
+                tree.add(await self._chunk(one.entry, packer, claim, is_named=version.size > shape.inline_max))
+                await claim.add_tree(tree, packer)
+                if need.remote:
+                    old_packs.add(one.entry.id)
+                else:
+                    await claim.claim_above()
+        piece = tree.finish(Metadata.of(root), root.digest)
+        await claim.add_tree(tree, packer)
+        if need.remote:
+            await self._claim_remotely(claim, old_packs)
+            await claim.claim_above()
+        return _Move(need, claim, piece)
+
+    async def _claim_remotely(self, claim: PackClaim, old_packs: Collection[BlockId]) -> None:
+        """Claim those of its old packs that a version still needs, without fetching them."""
+        parts = self._recorder.signer.adopting(listed=True)
+        for packs in batched(claim.take_among(old_packs), PART_BLOCKS_MAX):
+            await parts.add(claim.open, packs, elsewhere=True)
+        await parts.finish()
+        if not claim.open.is_complete:
+            raise _too_few_copies()
+
+    async def _chunk(self, ref: PieceRef, packer: Packer, claim: PackClaim, *, is_named: bool) -> Piece:
+        """Return where a chunk lies from now on."""
+        if ref.id not in self._rewrite.packs:
+            return Piece.of(ref)
+        if (piece := self._copied.get((packer, ref.id, ref.offset))) is None:
+            sealed = cut_out(await self._link.fetch(ref.id, ref.pack_size), ref.offset, ref.stored)
+            piece = packer.add_content(unseal_piece(ref.key, Label.SEAL_PACKED_CHUNK, *sealed), ref.length, ref.digest)
+            self._copied[packer, ref.id, ref.offset] = piece
+            claim.add_new(piece, self._index.chunk_name(ref.digest) if is_named else b"")
+            self._progress(piece.stored)
+        return piece
+
+    def _packer(self, need: PackedNeed) -> Packer:
+        if (group := (need.version.copies, need.version.kind is Kind.FILE, need.remote)) not in self._packers:
+            secret, seed = self._recorder.owner.keys.convergence, self._files.entropy.take(ENTROPY_SIZE)
+            self._packers[group] = Packer(secret, seed, self._files.shape)
+        return self._packers[group]
+
+
+def _too_few_copies() -> UnreachableError:
+    return UnreachableError(
+        "Too few nodes take new copies now, so the old packs stay.",
+        "Run the command again when more nodes are online and have room.",
+    )
+
+
+def _moved(move: _Move, blocks: int) -> VersionEntry:
+    """Return a version in its new place, under its old dot."""
+    old, root = move.need.version, move.root
+    movable, first = old.packing is not None and old.packing.movable, old.id if move.need.series is None else b""
+    new = replace(old, root=root.pack.id, root_key=root.key, claim=move.claim.open.id, blocks=blocks)
+    return with_packing(new, Packing(root.offset, root.stored, root.pack.size, move.claim.size, movable, first))
+
+
+async def _record(
+    old: Sequence[VersionEntry], new: dict[Identity, VersionEntry], transaction: CatalogTransaction
+) -> dict[Identity, VersionEntry]:
+    """Replace those versions that are still there, each in its place in its key's history; return the new entries."""
+    views = await transaction.before.look_up_all(version.key for version in old)
+    recorded: dict[Identity, VersionEntry] = {}
+    for version in old:
+        view, entry = views[version.key], new[name := identity_of(version)]
+        there = (*view.versions, *view.metadata)
+        if done := [one for one in there if one.claim == entry.claim]:  # the node went away before it could answer
+            recorded[name] = done[0]
+        elif (now := next((one for one in there if identity_of(one) == name), None)) and can_be_renewed(view, now):
+            recorded[name] = transaction.add_version(describe(entry, attributes_of(now)), entry.lamport)
+            transaction.remove(now.key, [now], unlisted=True, release=False)
+            transaction.replace_claim(now.claim, entry.claim)
+    await transaction.publish()
+    return recorded

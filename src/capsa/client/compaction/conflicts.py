@@ -1,0 +1,74 @@
+"""Resolve conflicts between a compaction and what another computer did before it knew of that compaction.
+
+Readers apply removals to successors by themselves (`capsa.core.catalog.lineage`). Here such removals are recorded,
+which releases the claims and informs older releases, and shared versions return to the packs that their caps name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.catalog.contents import Contents
+from capsa.client.commit.recorder import CatalogTransaction
+from capsa.client.commit.removal import KEYS_MAX
+from capsa.client.puts.file_writer import Files
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import displaced_shares, is_shared
+from capsa.core.catalog.view import KeyView
+
+
+async def resolve_conflicts(files: Files) -> list[str]:
+    """Resolve all conflicts; return the paths of files whose shared caps are invalid until they are shared again.
+
+    Does nothing while the catalog has gaps.
+    """
+    contents = await files.catalog.contents()
+    if contents.gaps:
+        return []
+    removed, displaced = list[str](), list[RestoreRequest]()
+    has_displaced = False
+    async for view in contents.scan_all():
+        if view.implicitly_removed:
+            removed.append(view.key)
+        for version in displaced_shares(view):
+            has_displaced = True
+            if _is_still_stored(view, version):
+                displaced.append(RestoreRequest(version, view.key))
+    for keys in batched(removed, KEYS_MAX):
+        await files.recorder.transact(partial(_record_removals, keys))
+    for requests in batched(displaced, RESTORED_MAX):
+        await files.restorer.reinstate(requests, only_if=_is_still_stored)
+    return await _find_invalid_caps(await files.catalog.contents()) if has_displaced else []
+
+
+def _is_still_stored(view: KeyView, version: VersionEntry) -> bool:
+    """Whether a shared version is displaced, and its successor has been neither removed nor renamed."""
+    return any(old.dot == version.dot and new in view.versions for old, new in displaced_shares(view).items())
+
+
+async def _record_removals(keys: Sequence[str], transaction: CatalogTransaction) -> None:
+    for view in (await transaction.before.look_up_all(keys)).values():
+        for version in view.implicitly_removed:
+            # The claim of a moved version may keep the renamed file's only remote copy: reconciliation checks that.
+            has_moved = view.has_moved(version)
+            transaction.remove(view.key, [version], unlisted=has_moved, release=not has_moved)
+    await transaction.publish()
+
+
+async def _find_invalid_caps(contents: Contents) -> list[str]:
+    """Return the present paths of displaced versions that were not shared again. They may have been renamed."""
+    paths, renamed = set[str](), set[tuple[bytes, int]]()
+    async for view in contents.scan_all():
+        for successor in displaced_shares(view).values():
+            if successor not in view.versions:
+                renamed.add((successor.digest, successor.mtime_ns))
+            elif not is_shared(view, successor):
+                paths.add(view.key)
+    if renamed:
+        async for view in contents.scan_all():
+            if any((one.digest, one.mtime_ns) in renamed and not is_shared(view, one) for one in view.versions):
+                paths.add(view.key)
+    return sorted(paths)

@@ -1,0 +1,201 @@
+"""Find out how much of each pack the owner's versions and snapshots need, and which of these may move."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from typing import TypeAlias
+
+from msgspec import Struct
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
+from capsa.client.copies.replication import tell_blocks
+from capsa.client.files.blocks import entries_of, unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.client.listings.snapshots import StoredSnapshot
+from capsa.client.needs.walk import NeededData
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
+from capsa.core.catalog.notes import shared_roots
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pack_usage import Footprint, PackUsage, PackUse, estimate_use
+from capsa.core.files.pages import PieceRef, Shape
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.snapshots.record import SHARED
+
+Series: TypeAlias = tuple[NodeId, str]
+"""The snapshots that one device made of one folder: they share pages and claims, and are written anew together."""
+_Piece: TypeAlias = tuple[BlockId, int, int, int]
+"""A pack, its size, and the offset and stored size of a piece in it."""
+
+
+class Rules(Struct, frozen=True):
+    """What may move at Unix time `now`: what backups stored, with `puts` all; nothing in `published` folders."""
+
+    now: float
+    published: Collection[str] = ()
+    puts: bool = False
+
+    def allow(self, version: VersionEntry) -> bool:
+        """Whether a packed version may move, as far as its own entry tells."""
+        is_published = any(f"{version.key}{SEPARATOR}".startswith(key and key + SEPARATOR) for key in self.published)
+        is_meant = self.puts or (version.packing is not None and version.packing.movable)
+        return is_meant and version.retain_until <= self.now and not is_published
+
+
+class PackedNeed(Struct, frozen=True):
+    """A packed version that the catalog has, or a `series` of snapshots; it has so many `durable` copies.
+
+    It is `movable` if the rules allow that, and this home can read all of it and answers for its claim.
+    """
+
+    version: VersionEntry
+    series: Series | None
+    movable: bool
+    durable: int
+    remote: bool = False
+    """Whether it has no local copy."""
+
+
+class Survey:
+    """One look at the catalog and all snapshots."""
+
+    def __init__(
+        self, link: HomeLink, contents: CurrentContents, rules: Rules, shape: Shape, earlier: Survey | None = None
+    ) -> None:
+        """Pages that an `earlier` survey fetched from other nodes are not fetched again."""
+        self._fetched: dict[tuple[BlockId, int], list[_Piece]] = earlier._fetched if earlier else {}
+        self._link = link
+        self._contents = contents
+        self._home = contents.owner.device
+        self._rules = rules
+        self._shape = shape
+        self._own: dict[NodeId, bool] = {}
+        self._walked: dict[tuple[BlockId, int], tuple[PackUse, ...]] = {}
+        self.usage = PackUsage()
+        self.entries = Counter[Series | None]()
+        """How many packed versions the catalog has, and each series."""
+        self.has_remote = False
+        """Whether any movable version has no local copy."""
+
+    async def measure(self) -> None:
+        """Fill in `usage` and `entries`. What an unreadable snapshot shows is not counted; its claims keep that."""
+        remote: dict[PackedNeed, Footprint] = {}
+        async for need in self.needs():
+            self.entries[need.series] += 1
+            self.has_remote |= need.remote and need.movable
+            if not need.remote or need.version.blocks == 1:
+                await self._count(need)
+            elif need not in remote:
+                remote[need] = await self._footprint(need.version)
+        await self._count_remote(remote)
+
+    async def _count(self, need: PackedNeed) -> None:
+        for use in await self._uses(need):
+            use.add_user(need.series, movable=need.movable)
+
+    async def _count_remote(self, remote: Mapping[PackedNeed, Footprint]) -> None:
+        """Count versions that span packs on other nodes: exactly if a pack seems sparse, otherwise by an estimate.
+
+        Most packs contain a page of such a version, so reading all pages would download most of the backup.
+        """
+        sizes = {pack: size for one in remote.values() for pack, size in one.packs.items()}
+        estimates = estimate_use(remote.values())
+        sparse = {pack for pack, size in sizes.items() if self.usage.may_be_sparse(pack, size, estimates[pack])}
+        sparse -= {pack for need, one in remote.items() if not need.movable for pack in one.packs}
+        unread: list[Footprint] = []
+        for need, footprint in remote.items():
+            if need.movable and not sparse.isdisjoint(footprint.packs):
+                await self._count(need)
+            else:
+                unread.append(footprint)
+        for need in remote:  # `users_of` must not read their pages either
+            self._walked.setdefault((need.version.root, need.version.cap.offset), ())
+        for pack, estimate in estimate_use(unread).items():
+            self.usage.add_estimate(pack, sizes[pack], estimate)
+
+    async def _footprint(self, version: VersionEntry) -> Footprint:
+        assert version.packing is not None
+        packs = {pack: size async for told in tell_blocks(self._link, [version.claim]) for pack, size in told.blocks}
+        return Footprint(version.key, version.packing.size, packs)
+
+    async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[PackedNeed]:
+        """Yield each movable version in these packs once, those of the catalog first; only after `measure`."""
+        uses, seen = {self.usage.packs[pack] for pack in packs}, set[Identity]()
+        async for need in self.needs():
+            name = identity_of(need.version)
+            if need.movable and name not in seen and not uses.isdisjoint(await self._uses(need)):
+                seen.add(name)
+                yield need
+
+    async def _uses(self, need: PackedNeed) -> Sequence[PackUse]:
+        """Count the pieces of a version, and return its packs; only the first one if its pages cannot be read."""
+        version, packing = need.version, need.version.packing
+        assert packing is not None
+        stored = packing.size if version.blocks == 1 else packing.stored
+        uses = {self.usage.add(version.root, packing.pack_size, packing.offset, stored)}
+        if version.blocks > 1 and (walked := self._walked.get((version.root, packing.offset))) is not None:
+            return walked
+        if version.blocks > 1 and need.durable:
+            is_whole = False
+            with unless_unreadable():
+                async for piece in self._pieces(need):
+                    uses.add(self.usage.add(*piece))
+                is_whole = True
+            for use in uses:
+                use.add_user(None, movable=is_whole)
+            self._walked[version.root, packing.offset] = tuple(uses)
+        return tuple(uses)
+
+    async def _pieces(self, need: PackedNeed) -> AsyncIterator[_Piece]:
+        cap = need.version.cap
+        place, refs = (cap.root, cap.offset), entries_of(cap, self._link.fetch, self._shape)
+        if not need.remote:
+            async for one in refs:
+                yield _as_piece(one.entry)
+            return
+        if place not in self._fetched:
+            self._fetched[place] = [_as_piece(one.entry) async for one in refs]
+        for piece in self._fetched[place]:
+            yield piece
+
+    async def needs(self) -> AsyncIterator[PackedNeed]:
+        """Yield the packed versions of the catalog, then those of snapshots; the latter maybe repeatedly."""
+        async for some in abatched(self._found(), BATCH_MAX):
+            counts = await ask_copies(self._link, [one[0] for one in some], home=self._home, prove=False)
+            for (version, series, is_free), copies in zip(some, counts, strict=True):
+                must_wait = copies.offloaded and (copies.under_replicated or not copies.present)
+                durable = copies.durable if copies.counted and not must_wait else 0
+                movable = is_free and durable > 0 and self._rules.allow(version)
+                yield PackedNeed(version, series, movable, durable, copies.offloaded)
+
+    async def _found(self) -> AsyncIterator[tuple[VersionEntry, Series | None, bool]]:
+        needed = await NeededData.open(self._link, self._contents)
+        async for need in needed.in_catalog():
+            if (view := need.view) and (version := need.version):
+                for one in view.metadata if version.is_folder_metadata else (version,):
+                    if one.packing:
+                        yield one, None, can_be_renewed(view, one) and await self._is_own(one.dot.device)
+        groups: defaultdict[tuple[Series, bool], int] = defaultdict(int)
+        for place, snapshot in enumerate(needed.snapshots):
+            groups[(snapshot.device, snapshot.prefix), await self._can_follow(snapshot)] |= 1 << place
+        async for batch in abatched((one async for one in needed.pages.versions() if one[0].packing), BATCH_MAX):
+            views = await self._contents.look_up_all(version.key for version, _ in batch)
+            for version, users in batch:
+                for series, is_free in (group for group, snapshots in groups.items() if users & snapshots):
+                    yield version, series, is_free and version.root not in shared_roots(views[version.key].removals)
+
+    async def _can_follow(self, snapshot: StoredSnapshot) -> bool:
+        return snapshot.name != SHARED and await self._is_own(snapshot.device)
+
+    async def _is_own(self, device: NodeId) -> bool:
+        if device not in self._own:
+            self._own[device] = await is_own(self._link, device, home=self._home)
+        return self._own[device]
+
+
+def _as_piece(ref: object) -> _Piece:
+    assert isinstance(ref, PieceRef)
+    return ref.id, ref.pack_size, ref.offset, ref.stored

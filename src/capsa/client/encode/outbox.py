@@ -1,0 +1,146 @@
+"""Send sealed packs to the home, make sure of those that are used again, and claim the packs of a version."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Container, Iterable
+from typing import Final
+
+from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, keep_small
+from capsa.client.encode.piece_index import PieceIndex, Row
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.claims import PART_BLOCKS_MAX
+from capsa.core.control.claims import TakeBack, TakenBack
+from capsa.core.control.commands import Offer, Wanted
+from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.messages import LIST_MAX
+
+_HANDED_AT_ONCE: Final = 2
+"""Packs on their way to the home. Its node has some more on their way to the holders."""
+_TAKEN_TOGETHER: Final = 4
+"""Packs that the node has in memory to check or fetch them."""
+
+
+class Outbox:
+    """The packs of one batch of files on their way. Sends are `tasks`: once these have ended, the home has all."""
+
+    def __init__(self, link: HomeLink, index: PieceIndex, tasks: asyncio.TaskGroup, *, spread: bool) -> None:
+        """Without `spread`, only the home gets packs for now."""
+        self._link = link
+        self._index = index
+        self._tasks = tasks
+        self._spread = spread
+        self._slots = asyncio.Semaphore(_HANDED_AT_ONCE)
+        self._sends: set[asyncio.Task[None]] = set()
+        self._usable: dict[BlockId, bool] = {}
+        self._first: dict[Pack, tuple[ClaimId, int]] = {}
+        """By pack that was not sent yet: the claim and the copies of the first version in it."""
+        self._rows: dict[Pack, list[Row]] = {}
+        self.fresh: dict[bytes, Piece] = {}
+        """By name: the pieces that are not in the index yet."""
+
+    def expect(self, piece: Piece, claim: ClaimId, copies: int, name: bytes = b"") -> None:
+        """Note a new piece of a version; once its pack is at home, the index has it under this `name`."""
+        self._first.setdefault(piece.pack, (claim, copies))
+        if name:
+            self._rows.setdefault(piece.pack, []).append((name, piece))
+            self.fresh[name] = piece
+
+    async def send(self, packer: Packer) -> None:
+        """Begin to send the packs that were sealed; wait only while too many are under way."""
+        for pack, data in packer.take_sealed():
+            await self._slots.acquire()
+            self._sends.add(task := self._tasks.create_task(self._send(pack, data)))
+            task.add_done_callback(self._sends.discard)
+
+    async def _send(self, pack: Pack, data: bytearray) -> None:
+        try:
+            (claim, copies), rows = self._first.pop(pack), self._rows.pop(pack, [])
+            await keep_small(self._link, claim, copies, [Block(pack.id, memoryview(data))], spread=self._spread)
+            await self._index.note(rows)  # now, so that an interrupted put goes on from here
+            for name, piece in rows:
+                if self.fresh.get(name) is piece:
+                    del self.fresh[name]
+        finally:
+            self._slots.release()
+
+    async def wait(self) -> None:
+        """Wait until the home has the packs that are under way."""
+        await asyncio.gather(*self._sends)
+
+    async def secure(self, packs: Iterable[tuple[BlockId, ClaimId]]) -> None:
+        """Have the home keep packs that a claim is about to use again, if need be after fetching them."""
+        unknown = {pack: claim for pack, claim in packs if pack not in self._usable}
+        for some in batched(unknown, LIST_MAX):
+            wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some)), Wanted)
+            self._usable |= dict.fromkeys(some, True)
+            for taken in batched([some[index] for index in wanted.indexes], _TAKEN_TOGETHER):
+                reply = await self._link.ask(TakeBack(unknown[taken[0]], tuple(taken)), TakenBack)
+                self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
+
+    def is_usable(self, pack: BlockId) -> bool:
+        """Whether the home has a pack that was secured."""
+        return self._usable.get(pack, False)
+
+
+class PackClaim:
+    """The packs of one version, each once, and how many bytes of them it needs."""
+
+    def __init__(self, signer: Signer, outbox: Outbox, claim: OpenClaim, *, wait: bool) -> None:
+        self._signer = signer
+        self._outbox = outbox
+        self._wait = wait
+        self._unclaimed: dict[Pack | BlockId, Pack] = {}
+        self._claimed: set[BlockId] = set()
+        self.open = claim
+        self.size = self.new_bytes = 0
+
+    def add(self, pieces: Iterable[Piece]) -> None:
+        """Add pieces of the version."""
+        for piece in pieces:
+            self.size += piece.stored
+            if piece.pack.id not in self._claimed:
+                self._unclaimed[piece.pack.id or piece.pack] = piece.pack
+
+    def add_new(self, piece: Piece, name: bytes = b"") -> None:
+        """Note that a piece was written for this version; `name` as for `Outbox.expect`."""
+        self.new_bytes += piece.stored
+        self._outbox.expect(piece, self.open.id, self.open.copies, name)
+
+    async def add_tree(self, tree: PackedTree, packer: Packer) -> None:
+        """Add what the version's tree got since the last call, and send the packs that are full."""
+        self.add(pieces := tree.take_pieces())
+        for page in (piece for piece in pieces if not piece.digest):
+            self.add_new(page)
+        await self._outbox.send(packer)
+
+    async def claim_above(self, size: int | None = None) -> bool:
+        """Claim the sealed packs, if they have `size` bytes or half fill a part; return whether they did."""
+        if 2 * len(self._unclaimed) < PART_BLOCKS_MAX and (
+            size is None or sum(pack.size for pack in self._unclaimed.values()) < size
+        ):
+            return False
+        self._add_sealed()
+        await self._outbox.wait()
+        await self._signer.commit_all([self.open], wait=self._wait)
+        return True
+
+    def take_among(self, packs: Container[BlockId]) -> SizedBlocks:
+        """Return the unclaimed packs that are among `packs`, which the caller claims."""
+        taken = [pack for pack in self._unclaimed.values() if pack.id in packs]
+        self._unclaimed = {name: pack for name, pack in self._unclaimed.items() if pack.id not in packs}
+        self._claimed.update(pack.id for pack in taken)
+        return [(pack.id, pack.size) for pack in taken]
+
+    def finish(self) -> int:
+        """Leave the last packs, all of them sealed, for the claim to be signed; return the number of all packs."""
+        self._add_sealed()
+        return len(self._claimed)
+
+    def _add_sealed(self) -> None:
+        sealed = {pack.id: pack.size for pack in self._unclaimed.values() if pack.id and pack.id not in self._claimed}
+        self._unclaimed = {pack: pack for pack in self._unclaimed.values() if not pack.id}
+        self._claimed |= sealed.keys()
+        self.open.unsigned += sealed.items()

@@ -1,0 +1,404 @@
+"""Store a batch of files in packs: read them, look up what is stored already, and pack and send the rest.
+
+Files are read and hashed on one lane, compressed and encrypted on the other, which alone touches the packers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Final, ParamSpec, TypeAlias, TypeVar
+
+from blake3 import blake3
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.commit.recorder import Recorder
+from capsa.client.encode.outbox import Outbox, PackClaim
+from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex
+from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
+from capsa.client.encode.sender import SENT_AT_ONCE, Draft, FileFailedError, Opened, Sender, Task, in_batches
+from capsa.client.encode.shedder import Shedder
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.files.media import HEAD_SIZE
+from capsa.client.scan.jobs import Progress, PutOptions, Stored
+from capsa.client.scan.sources import ResumedSource, Source
+from capsa.core.catalog.entries import Packing
+from capsa.core.compression import Compressor
+from capsa.core.files.caps import Cap
+from capsa.core.files.chunks import open_root
+from capsa.core.files.cuts import Cutter
+from capsa.core.files.packer import Content, PackedTree, Packer, Piece
+from capsa.core.files.pages import Kind, PackedRoot, Shape
+from capsa.core.files.tree import Metadata, inline_root, seal_page
+from capsa.core.keys import ENTROPY_SIZE
+from capsa.errors import CapsaError
+from capsa.runtime import Entropy, Lane, Workers, flat_task_group
+
+_INLINE_SIZE_MAX: Final = 4096
+"""Longer content is a chunk beside its root page: a copy of the file under another name or time shares it."""
+_HOLES_TOGETHER: Final = 128
+"""Chunks of zeros in one portion. They are neither read nor cut."""
+_MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")
+_ARCHIVES: Final = ("application/x-tar",)
+"""These are cut even if they begin with what does not shrink."""
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class _Small(Struct, frozen=True):
+    """A small file, a link or a folder that was read; the index may know its content by `name`."""
+
+    task: Task
+    source: Source
+    options: SealOptions
+    metadata: Metadata
+    content: Content
+    name: bytes
+
+
+class _Packed(Struct, frozen=True):
+    """A file whose pieces are all in packs, which may still be open."""
+
+    task: Task
+    claim: PackClaim
+    root: Piece
+    describe: Callable[[Cap], SealedFile]
+
+
+_Twin: TypeAlias = tuple[Piece, PackedRoot]
+_Chunk: TypeAlias = tuple[memoryview, bytes, bytes]
+"""Plain bytes, their digest, and their name in the index."""
+
+
+class PackWriter:
+    """Stores files in packs; leaves those to the `plain` sender that do not shrink, or that it has stored before."""
+
+    def __init__(
+        self,
+        recorder: Recorder,
+        plain: Sender,
+        shedder: Shedder,
+        *,
+        workers: Workers,
+        entropy: Entropy,
+        shape: Shape,
+    ) -> None:
+        self.recorder = recorder
+        self.plain = plain
+        self.shedder = shedder
+        self.workers = workers
+        self.entropy = entropy
+        self.shape = shape
+        self.index = PieceIndex(recorder.link, recorder.owner, entropy, shape)
+        self._has_learnt = False
+
+    async def send(self, tasks: Sequence[Task], options: PutOptions, progress: Progress) -> list[Draft | Stored]:
+        """Send files as `Sender.send` does, in any order."""
+        if not self._has_learnt and any(one.size is None or one.size >= TWIN_SIZE_MIN for one in tasks):
+            await self.index.learn(await self.recorder.contents())
+            self._has_learnt = True
+        async with flat_task_group() as group:
+            batch = _Batch(self, Outbox(self.recorder.link, self.index, group, spread=options.wait), options, progress)
+            await batch.pack(tasks, group)
+        outcomes = await batch.finish()
+        if len(tasks) == 1 and isinstance(outcomes[0], Stored) and not tasks[0].opening.job.repeatable:
+            await self.recorder.signer.give_up([tasks[0].opening.claim])  # no later put continues it
+        return outcomes
+
+
+class _Batch:
+    """Files that share packs."""
+
+    def __init__(self, writer: PackWriter, outbox: Outbox, options: PutOptions, progress: Progress) -> None:
+        self._writer = writer
+        self._link = writer.recorder.link
+        self._secret = writer.recorder.owner.keys.convergence
+        self._workers = writer.workers
+        self._shape = writer.shape
+        self._index = writer.index
+        self._outbox = outbox
+        self._options = options
+        self._progress = progress
+        self._packers: dict[tuple[int, int, bool], Packer] = {}
+        self._packed: list[_Packed] = []
+        self._others: list[Draft | Stored] = []
+        self._chunks: dict[tuple[Packer, bytes], Piece] = {}
+        """Those of small files, by packer and name."""
+        self._sampler = Compressor()
+        self._sources: set[Source] = set()
+        """Those that are open, unless a task of their own streams them."""
+        self._streams = asyncio.Semaphore(SENT_AT_ONCE)
+
+    async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
+        """Pack all files, in order, and begin to send the last packs."""
+        for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
+            found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks[batch], self._read_small)
+            self._sources = {one.source for one in found if isinstance(one, Opened)}
+            try:
+                await self._pack_small([one for one in found if isinstance(one, _Small)])
+                for task, one in zip(tasks[batch], found, strict=True):
+                    if isinstance(one, CapsaError):
+                        self._others.append(Stored(task.key, error=one))
+                    elif isinstance(one, Opened):
+                        await self._pack_opened(task, one, group)
+            finally:
+                for source in self._sources:
+                    source.close()
+        for packer in self._packers.values():
+            await self._workers.run(Lane.CIPHER, packer.finish)
+            await self._outbox.send(packer)
+
+    async def finish(self) -> list[Draft | Stored]:
+        """Return the outcomes, once the home has all packs."""
+        drafts = [self._draft(one) for one in self._packed]
+        large = [one.entry for one in drafts if one.entry.size > self._shape.inline_max]
+        await self._index.note(
+            row for one in large for row in (*self._index.rows_of(one), self._index.learnt_row(one.cap))
+        )
+        return [*drafts, *self._others]
+
+    def _draft(self, packed: _Packed) -> Draft:
+        task, claim, root = packed.task, packed.claim, packed.root
+        packing = Packing(root.offset, root.stored, root.pack.size, claim.size, self._options.movable)
+        return task.draft(packed.describe(root.cap), claim.open, claim.finish(), claim.new_bytes, packing)
+
+    def _packer(self, task: Task, kind: Kind = Kind.FILE) -> Packer:
+        """Return the packer for what is kept alike. Links and folders lie apart: a restore reads them last."""
+        group = task.policy.copies, task.policy.retain_until, kind is Kind.FILE
+        if group not in self._packers:
+            self._packers[group] = Packer(self._secret, self._writer.entropy.take(ENTROPY_SIZE), self._shape)
+        return self._packers[group]
+
+    def _claim(self, task: Task) -> PackClaim:
+        signer = self._writer.recorder.signer
+        return PackClaim(signer, self._outbox, task.new_claim(), wait=self._options.wait)
+
+    # --- small files
+
+    def _read_small(self, task: Task, opened: Opened) -> _Small:
+        source = opened.source
+        return self._small(task, source, opened.seal_options, bytes(read_small(source, source.size or 0)))
+
+    def _small(self, task: Task, source: Source, options: SealOptions, data: bytes) -> _Small:
+        content = Content(source.kind, len(data), blake3(data).digest(), source.link_target, data)
+        name = self._index.file_name(content.digest) if len(data) >= TWIN_SIZE_MIN else b""
+        return _Small(task, source, options, options.metadata(source, data[:HEAD_SIZE]), content, name)
+
+    async def _pack_small(self, files: Sequence[_Small]) -> None:
+        if not files:
+            return
+        known = await self._index.find(one.name for one in files if one.name)
+        files = await self._without_plain_twins(files, known)
+        twins = await self._find_twins(files, known)
+        work = [(one, self._packer(one.task, one.content.kind), self._claim(one.task)) for one in files]
+        added = await self._workers.run(Lane.CIPHER, self._add_small, work, twins)
+        for (one, _, claim), (root, new) in zip(work, added, strict=True):
+            for piece in new:
+                claim.add_new(piece, one.name if piece is root else b"")
+            describe = one.options.describer(one.source, one.metadata, one.content.size, one.content.digest)
+            self._packed.append(_Packed(one.task, claim, root, describe))
+        self._progress(sum(one.content.size for one in files))
+        for packer in self._packers.values():
+            await self._outbox.send(packer)
+
+    async def _without_plain_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> Sequence[_Small]:
+        """Store those files as blocks of their own that are stored as the very same block; return the others."""
+        twins: dict[str, tuple[Task, SealedFile]] = {}
+        for one in files:
+            if (twin := known.get(one.name)) is not None and not twin.stored:
+                root = inline_root(one.metadata, one.content.inline, self._shape)
+                if seal_page(self._secret, root).id == twin.pack.id:
+                    twins[one.task.key] = one.task, one.options.sealed(root, [], one.source)
+        for draft in await self._writer.plain.send_small(list(twins.values()), spread=False):
+            self._others.append(draft)
+            self._progress(draft.entry.size)
+        return [one for one in files if one.task.key not in twins]
+
+    async def _find_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> dict[bytes, _Twin]:
+        """Return, by name, the root pages of packed files with the same content, whose packs the home has now."""
+        claims = {one.name: one.task.opening.claim for one in files if one.name in known and known[one.name].stored}
+        await self._outbox.secure((known[name].pack.id, claim) for name, claim in claims.items())
+        twins: dict[bytes, _Twin] = {}
+        for name in sorted(claims, key=lambda name: known[name].pack.id):
+            if self._outbox.is_usable((piece := known[name]).pack.id):
+                with unless_unreadable():
+                    root = open_root(piece.cap, await self._link.fetch(piece.pack.id), self._shape)
+                    if isinstance(root, PackedRoot) and self._index.file_name(root.digest) == name and not root.height:
+                        twins[name] = piece, root
+        await self._outbox.secure((ref.id, claims[name]) for name, (_, root) in twins.items() for ref in root.entries)
+        return {
+            name: twin for name, twin in twins.items() if all(self._outbox.is_usable(r.id) for r in twin[1].entries)
+        }
+
+    def _add_small(
+        self, work: Sequence[tuple[_Small, Packer, PackClaim]], twins: dict[bytes, _Twin]
+    ) -> list[tuple[Piece, list[Piece]]]:
+        """Add files to their packers and claims; return the root of each, and its pieces that are new."""
+        added = []
+        for one, packer, claim in work:
+            content, new = one.content, list[Piece]()
+            root, twin = twins.get(one.name) or (None, None)
+            chunks = [Piece.of(ref) for ref in twin.entries] if twin else []
+            if root is None or twin is None or Metadata.of(twin) != one.metadata.as_stored():
+                if not chunks and content.size > min(_INLINE_SIZE_MAX, self._shape.inline_max // 2):
+                    chunks = [self._chunk_of(one, packer, new)]
+                content = Content(Kind.FILE, content.size, content.digest, entries=chunks) if chunks else content
+                new.append(root := packer.add_root(one.metadata, content))
+            claim.add([root, *chunks])
+            added.append((root, new))
+        return added
+
+    def _chunk_of(self, file: _Small, packer: Packer, new: list[Piece]) -> Piece:
+        """Return the one chunk of a small file: that of an equal file in the same packer, or a `new` one."""
+        if (chunk := self._chunks.get((packer, file.name))) is None:
+            new.append(chunk := packer.add_chunk(file.content.inline, file.content.digest))
+            self._chunks[packer, file.name] = chunk
+        return chunk
+
+    # --- large files, and streams
+
+    async def _pack_opened(self, task: Task, opened: Opened, group: asyncio.TaskGroup) -> None:
+        source, options = opened.source, opened.seal_options
+        try:
+            head = await self._reading(_read, source, self._shape.chunk_size)
+            resumed = Opened(ResumedSource(source, head, ended=len(head) < self._shape.chunk_size), options)
+            metadata = options.metadata(source, bytes(head[:HEAD_SIZE]))
+            is_small = len(head) <= self._shape.inline_max and len(head) < self._shape.chunk_size
+            if is_small and not source.growing and (self._options.movable or len(head) > self._shape.pack_size_min):
+                await self._pack_small([self._small(task, source, options, bytes(head))])
+            elif (
+                (has_twin := not is_small and await self._learn_kin(task, source))
+                or is_small
+                or (not await self._workers.run(Lane.SEAL, self._is_worth_cutting, source, metadata.media_type, head))
+            ):
+                await self._streams.acquire()
+                self._sources.remove(source)
+                group.create_task(self._stream(task, resumed, ask=has_twin)).add_done_callback(lambda _: source.close())
+            else:
+                await self._cut(task, resumed, metadata, group)
+        except FileFailedError as failed:
+            self._others.append(Stored(task.key, error=failed.reason))
+
+    async def _stream(self, task: Task, opened: Opened, *, ask: bool) -> None:
+        try:
+            self._others.append(await self._writer.plain.stream(task, opened, self._options, self._progress, ask=ask))
+        finally:
+            self._streams.release()
+
+    def _is_worth_cutting(self, source: Source, media_type: str, head: memoryview) -> bool:
+        """Whether a large file is packed. Films and photos gain nothing, and are faster in blocks of their own."""
+        if len(head) < self._shape.chunk_size // 4 or media_type in _ARCHIVES or source.is_mostly_holes:
+            return True
+        return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
+
+    async def _learn_kin(self, task: Task, source: Source) -> bool:
+        """Have the index know the chunks of related files; return whether an equal one seems to be stored unpacked."""
+        before = task.policy.follows
+        caps = [before.cap] if before is not None and before.packing else []
+        if source.size is not None:
+            names = self._index.kin_names(task.key, source.size, source.mtime_ns or 0)
+            known = await self._index.find(names)
+            if not caps and any(not piece.stored for piece in known.values()):
+                return True
+            caps += [piece.cap for piece in known.values() if piece.stored]
+        for cap in dict.fromkeys(caps):
+            await self._index.learn_chunks(cap)
+        return False
+
+    async def _cut(self, task: Task, opened: Opened, metadata: Metadata, group: asyncio.TaskGroup) -> None:
+        """Pack each portion of a file while the next one is read and cut."""
+        source, packer, claim = opened.source, self._packer(task), self._claim(task)
+        reading, tree = (
+            _Reading(source, Cutter(self._secret, self._shape), self._index, self._shape),
+            PackedTree(packer),
+        )
+        chunks = await self._reading(reading.next_chunks)
+        while not reading.ended:
+            adding = group.create_task(self._add_chunks(chunks, tree, packer, claim))
+            try:
+                chunks = await self._reading(reading.next_chunks)
+            finally:
+                await adding
+        await self._add_chunks(chunks, tree, packer, claim)
+        digest = reading.digest.digest()
+        second = SecondReading(source, tree.size, digest) if source.growing else None
+        while second is not None and await self._reading(second.step):
+            pass
+        root = await self._workers.run(Lane.CIPHER, tree.finish, metadata, digest)
+        await claim.add_tree(tree, packer)
+        self._packed.append(
+            _Packed(task, claim, root, opened.seal_options.describer(source, metadata, tree.size, digest))
+        )
+
+    async def _add_chunks(self, chunks: Sequence[_Chunk], tree: PackedTree, packer: Packer, claim: PackClaim) -> None:
+        fresh = {
+            name: piece for _, _, name in chunks if (piece := self._outbox.fresh.get(name)) and packer.may_name(piece)
+        }
+        found = await self._index.find(name for _, _, name in chunks if name not in fresh)
+        await self._outbox.secure((piece.pack.id, claim.open.id) for piece in found.values())
+        known = fresh | {name: piece for name, piece in found.items() if self._outbox.is_usable(piece.pack.id)}
+
+        is_large = tree.size + sum(len(plain) for plain, _, _ in chunks) > self._shape.pack_size
+
+        def add() -> dict[bytes, Piece]:
+            new: dict[bytes, Piece] = {}
+            for plain, digest, name in chunks:
+                if name in known:
+                    tree.add(replace(known[name], length=len(plain), digest=digest))
+                else:
+                    known[name] = new[name] = packer.add_chunk(plain, digest, quickly=is_large)
+                    tree.add(new[name])
+            return new
+
+        for name, piece in (await self._workers.run(Lane.CIPHER, add)).items():
+            claim.add_new(piece, name)
+        await claim.add_tree(tree, packer)
+        self._progress(sum(len(plain) for plain, _, _ in chunks))
+        await claim.claim_above()
+        if not self._options.local_copy:
+            await self._writer.shedder.make_room(claim, claim.open.id)
+
+    async def _reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+        return await self._writer.plain.reading(fn, *args, **kwargs)
+
+
+class _Reading:
+    """Reads, cuts and hashes one file. Runs on a lane."""
+
+    def __init__(self, source: Source, cutter: Cutter, index: PieceIndex, shape: Shape) -> None:
+        self._source = source
+        self._cutter = cutter
+        self._index = index
+        self._size = min(2 * shape.pack_size, 1 + source.size) if source.size is not None else shape.pack_size
+        self._zeros_size = shape.cut_size_max
+        self.digest = blake3()
+        self.ended = False
+
+    def next_chunks(self) -> list[_Chunk]:
+        """Return the chunks of the next portion."""
+        holes = 0
+        while holes < _HOLES_TOGETHER and self._source.skip_hole(self._zeros_size):
+            self.digest.update(self._zeros[0])
+            holes += 1
+        if holes:
+            return [*map(self._chunk, self._cutter.cut(b"", last=True)), *[self._zeros] * holes]
+        portion = _read(self._source, self._size)
+        self.digest.update(portion)
+        self.ended = len(portion) < self._size
+        return [*map(self._chunk, self._cutter.cut(portion, last=self.ended))]
+
+    @cached_property
+    def _zeros(self) -> _Chunk:
+        return self._chunk(memoryview(bytes(self._zeros_size)))
+
+    def _chunk(self, plain: memoryview) -> _Chunk:
+        digest = blake3(plain).digest()
+        return plain, digest, self._index.chunk_name(digest)
+
+
+def _read(source: Source, size: int) -> memoryview:
+    buffer = memoryview(bytearray(size if source.size is None else min(size, source.size + 1)))
+    return buffer[: source.read_into(buffer)]

@@ -1,0 +1,314 @@
+"""Encrypt files and send their blocks to the home: small files together, each large file as a stream."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Final, ParamSpec, TypeAlias, TypeVar
+
+from msgspec import Struct
+
+from capsa.client.claim.journal import Journal, OpenPut
+from capsa.client.claim.signer import Block, OpenClaim, Signer, keep_small
+from capsa.client.commit.changes import Arrival
+from capsa.client.encode.sealer import Chunk, FileSealer, SealedFile, SealOptions, seal_small
+from capsa.client.encode.shedder import Shedder
+from capsa.client.encode.upload import BUFFERS, Buffers, Upload
+from capsa.client.link import HomeLink
+from capsa.client.scan.jobs import Planned, Progress, PutOptions, StoragePolicy, Stored
+from capsa.client.scan.sources import Fingerprint, Source
+from capsa.core.batches import MEASURED_SECONDS, batch_at
+from capsa.core.catalog.entries import Packing
+from capsa.core.catalog.notes import describe, with_packing
+from capsa.core.encryption import sealed_size
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import Shape
+from capsa.core.meters import RecentRate
+from capsa.errors import CapsaError, NoSpaceError
+from capsa.runtime import Clock, Lane, Workers, flat_task_group
+
+FILES_TOGETHER: Final = 256
+"""Files that are opened and, if small, encrypted in one job."""
+SIZE_TOGETHER: Final = 1792 * 1024
+"""Their bytes: once encrypted, they fit into 2 MiB. Larger messages would take long to be passed on."""
+SENT_AT_ONCE: Final = 3
+"""Batches under way at once."""
+
+P = ParamSpec("P")
+R = TypeVar("R")
+_Found: TypeAlias = "SealedFile | Opened | CapsaError"
+
+
+class Draft(Arrival, kw_only=True):
+    """A file of a put whose blocks are at home. `fingerprint` and `growing` are as in `SealedFile`."""
+
+    policy: StoragePolicy
+    fingerprint: Fingerprint | None
+    growing: bool
+
+    @property
+    def key(self) -> str:
+        return self.entry.key
+
+
+class Task(Struct, frozen=True):
+    """One file to send."""
+
+    opening: OpenPut
+    policy: StoragePolicy
+
+    @property
+    def key(self) -> str:
+        return self.opening.job.key
+
+    @property
+    def size(self) -> int | None:
+        return self.opening.job.size
+
+    def new_claim(self) -> OpenClaim:
+        return OpenClaim(self.opening.claim, self.policy.copies, self.policy.retain_until)
+
+    def draft(
+        self, file: SealedFile, claim: OpenClaim, blocks: int, new_bytes: int, packing: Packing | None = None
+    ) -> Draft:
+        """Return the file once its blocks are at home."""
+        entry = file.entry(self.key, claim, blocks=blocks)
+        entry = describe(with_packing(entry, packing) if packing else entry, self.opening.job.attributes)
+        return Draft(entry, claim, new_bytes, policy=self.policy, fingerprint=file.fingerprint, growing=file.growing)
+
+
+PackSend: TypeAlias = Callable[[Sequence[Task], PutOptions, Progress], Awaitable[Sequence[Draft | Stored]]]
+"""Sends files in packs (`capsa.client.encode.pack_writer`)."""
+
+
+class Opened(Struct, frozen=True):
+    """A source to be streamed, and how to encrypt it."""
+
+    source: Source
+    seal_options: SealOptions
+
+
+class Sender:
+    """Encrypts files and sends their blocks to the home."""
+
+    def __init__(
+        self,
+        link: HomeLink,
+        signer: Signer,
+        journal: Journal,
+        shedder: Shedder,
+        *,
+        workers: Workers,
+        clock: Clock,
+        shape: Shape,
+    ) -> None:
+        self._link = link
+        self._signer = signer
+        self._workers = workers
+        self._clock = clock
+        self._journal = journal
+        self._shedder = shedder
+        self._shape = shape
+        self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
+        self._per_message = 1
+        """Blocks in a message at the end of the last file: the next one begins with as many."""
+
+    async def send(
+        self,
+        jobs: Sequence[Planned],
+        options: PutOptions,
+        progress: Progress,
+        pack: PackSend | None = None,
+    ) -> list[Draft | Stored]:
+        """Send the files' blocks to the home and, as far as they can be reached, to their holders.
+
+        Returns, in order, a draft to be recorded or the error of each file. While some files are sent, the next ones
+        are encrypted. If the home has no room, all of them are given up. All but private ones are left to `pack`.
+        """
+        openings = await self._open(jobs, packed=pack is not None)
+        tasks = [Task(opening, policy) for opening, (_, policy) in zip(openings, jobs, strict=True)]
+        outcomes: dict[str, Draft | Stored] = {}
+        slots = asyncio.Semaphore(SENT_AT_ONCE)
+
+        async def send(some: Sequence[Task], found: Sequence[_Found]) -> None:
+            try:
+                async for outcome in self._send(some, found, options, progress):
+                    outcomes[outcome.key] = outcome
+            finally:
+                slots.release()
+
+        try:
+            if pack is not None and (packed := [task for task in tasks if not task.policy.private]):
+                outcomes |= {one.key: one for one in await pack(packed, options, progress)}
+                tasks = [task for task in tasks if task.policy.private]
+            async with flat_task_group() as group:
+                for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
+                    some = tasks[batch]
+                    await slots.acquire()
+                    group.create_task(send(some, await self._workers.run(Lane.SEAL, self.read_all, some, _seal_small)))
+        except NoSpaceError:
+            await self._signer.give_up([opening.claim for opening in openings])
+            raise
+        return [outcomes[job.key] for job, _ in jobs]
+
+    async def _open(self, jobs: Sequence[Planned], *, packed: bool) -> list[OpenPut]:
+        opened: dict[str, OpenPut] = {}
+        for private in (False, True):
+            if some := [job for job, policy in jobs if policy.private is private]:
+                puts = await self._journal.open(some, private=private, counted=packed and not private)
+                opened |= {one.job.key: one for one in puts}
+        return [opened[job.key] for job, _ in jobs]
+
+    async def _send(
+        self, tasks: Sequence[Task], found: Sequence[_Found], options: PutOptions, progress: Progress
+    ) -> AsyncIterator[Draft | Stored]:
+        """Send the small files together, and stream the others."""
+        small = [(task, file) for task, file in zip(tasks, found, strict=True) if isinstance(file, SealedFile)]
+        for draft in await self.send_small(small, spread=options.wait):
+            progress(draft.entry.size)
+            yield draft
+        for task, one in zip(tasks, found, strict=True):
+            if isinstance(one, CapsaError):
+                yield Stored(task.key, error=one)
+            elif isinstance(one, Opened):
+                yield await self.stream(task, one, options, progress)
+
+    def _seal_options(self, opening: OpenPut) -> SealOptions:
+        """Return how to encrypt a file that is about to be opened."""
+        now_ns = int(self._clock.now() * 1e9)
+        return SealOptions(opening.secret, last_part(opening.job.key), now_ns, self._shape, opening.job.folder_metadata)
+
+    def read_all(self, tasks: Sequence[Task], read: Callable[[Task, Opened], R]) -> list[R | Opened | CapsaError]:
+        """Open files in one job, and `read` those that fit into their root pages; return the error of a failed one."""
+        found: list[R | Opened | CapsaError] = []
+        for task in tasks:
+            try:
+                seal_options = self._seal_options(task.opening)  # before opening, since it records the time
+                source = task.opening.job.open()
+                if source.size is None or source.size > self._shape.inline_max:
+                    found.append(Opened(source, seal_options))
+                    continue
+                with closing(source):
+                    found.append(read(task, Opened(source, seal_options)))
+            except CapsaError as error:
+                found.append(error)
+        return found
+
+    async def send_small(self, small: Sequence[tuple[Task, SealedFile]], *, spread: bool) -> list[Draft]:
+        """Send files of one block together; without `spread`, other nodes are asked first whether they have them."""
+        if not small:
+            return []
+        roots = [Block.of(page) for _, file in small for page in file.pages]
+        copies = max(task.policy.copies for task, _ in small)
+        new = await keep_small(self._link, small[0][0].opening.claim, copies, roots, spread=spread)
+        drafts = []
+        for (task, file), root in zip(small, roots, strict=True):
+            (claim := task.new_claim()).unsigned.append(root.sized)
+            drafts.append(task.draft(file, claim, 1, len(root.data) if root.id in new else 0))
+        return drafts
+
+    async def stream(
+        self, task: Task, opened: Opened, options: PutOptions, progress: Progress, *, ask: bool = False
+    ) -> Draft | Stored:
+        """Send a file in blocks of its own; with `ask`, other nodes get only those that they say they lack."""
+        try:
+            return await self._stream_once(task, opened, options, progress, spread=options.wait and not ask)
+        except FileFailedError as failed:
+            if not task.opening.job.repeatable:  # no later put continues it
+                await self._signer.give_up([task.opening.claim])
+            return Stored(task.key, error=failed.reason)
+
+    async def _stream_once(
+        self, task: Task, opened: Opened, options: PutOptions, progress: Progress, *, spread: bool
+    ) -> Draft:
+        sealer = FileSealer(opened.source, opened.seal_options)
+        try:
+            async with Upload(
+                self._link,
+                self._signer,
+                claim := task.new_claim(),
+                wait=options.wait,
+                spread=spread,
+                ask_first=task.opening.job.repeatable,
+                per_message=self._per_message,
+            ) as upload:
+                shed = None if options.local_copy else partial(self._shedder.make_room, upload, task.opening.claim)
+                await self._send_chunks(sealer, upload, progress, shed, stream=not task.opening.job.repeatable)
+                while opened.source.growing and await self.reading(sealer.prove):
+                    pass
+                file = await self.reading(sealer.finish)
+                upload.add_pages(file.pages)
+        finally:
+            opened.source.close()
+        self._per_message = upload.per_message
+        return task.draft(file, claim, upload.blocks, upload.new_bytes)
+
+    async def _send_chunks(
+        self,
+        sealer: FileSealer,
+        upload: Upload,
+        progress: Progress,
+        shed: Callable[[], Awaitable[None]] | None,
+        *,
+        stream: bool,
+    ) -> None:
+        """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work.
+
+        The chunks of a slow `stream` do not wait for each other.
+        """
+        rate, now = RecentRate(MEASURED_SECONDS), asyncio.get_running_loop().time
+
+        def together() -> int:
+            return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
+
+        async def send(chunks: Sequence[Chunk]) -> None:
+            if shed is not None:
+                await shed()
+            upload.add_pages(await upload.seal_and_add(chunks, sealer.seal, self._buffers, self._workers))
+            progress(sum(chunk.length for chunk in chunks))
+
+        sending: asyncio.Task[None] | None = None
+        while not sealer.ended and (chunks := await self.reading(sealer.read, together())):
+            rate.note(sum(chunk.length for chunk in chunks), now())
+            if sending is not None:
+                await sending
+            sending = upload.start(send(chunks))
+        if sending is not None:
+            await sending
+
+    async def reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+        """Run a job for one file; an error fails only that file."""
+        try:
+            return await self._workers.run(Lane.SEAL, fn, *args, **kwargs)
+        except CapsaError as error:
+            raise FileFailedError(error) from None
+
+
+def _seal_small(task: Task, opened: Opened) -> SealedFile:
+    return seal_small(opened.source, opened.source.size or 0, opened.seal_options)
+
+
+def in_batches(sizes: Sequence[int | None], small_max: int) -> Iterator[slice]:
+    """Yield slices of files, given their sizes, that are opened in one job each.
+
+    A file larger than `small_max` bytes, or of unknown size, stays open until it is streamed, and counts as so many.
+    """
+    start = total = 0
+    for index, size in enumerate(sizes):
+        counted = small_max if size is None else min(size, small_max)
+        if index > start and (index - start == FILES_TOGETHER or total + counted > SIZE_TOGETHER):
+            yield slice(start, index)
+            start, total = index, 0
+        total += counted
+    if start < len(sizes):
+        yield slice(start, len(sizes))
+
+
+class FileFailedError(CapsaError):
+    """One file could not be read or sealed."""
+
+    def __init__(self, reason: CapsaError) -> None:
+        super().__init__(reason.message, reason.hint)
+        self.reason = reason

@@ -1,0 +1,110 @@
+"""Put files without a local copy: store a window of bytes, have the node shed it, and only then store the next."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Protocol, TypeAlias
+
+from msgspec.structs import replace
+
+from capsa.client.commit.recorder import Recorder
+from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.encode.roots import RootReader
+from capsa.client.needs.offload import FileOffloader, advice_for, ask_room
+from capsa.client.scan.jobs import Batches, Job, Progress, PutOptions, Stored, ignore_progress
+from capsa.core.batches import batched
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.copies.offload import TINY_SIZE_MAX, Offload, OffloadReply, OffloadStep, window_size
+from capsa.core.ids import ClaimId
+from capsa.core.text.quantities import count_of
+from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
+
+Put: TypeAlias = Callable[[Iterable[Job], PutOptions, Progress], AsyncIterator[Stored]]
+
+
+class Claiming(Protocol):
+    """The blocks of a large file so far."""
+
+    async def claim_above(self, size: int, /) -> bool:
+        """Claim them if they have `size` bytes, or are many; return whether they were."""
+        ...
+
+
+class Shedder:
+    """Frees the home's store of what a put brings, as soon as other nodes have proven their copies."""
+
+    def __init__(self, recorder: Recorder, roots: RootReader) -> None:
+        self._recorder = recorder
+        self._link = recorder.link
+        self._roots = roots
+        self._window = 0
+        self._next_parts: dict[ClaimId, int] = {}
+        self._short: OffloadReply | None = None
+
+    async def put(
+        self, put: Put, jobs: Iterable[Job], options: PutOptions, progress: Progress
+    ) -> AsyncIterator[Stored]:
+        """Store files by way of `put`, one batch after the other. Under an older node they keep their local copy."""
+        if (room := await ask_room(self._link)) is None:
+            async for stored in put(jobs, replace(options, local_copy=True), progress):
+                yield stored
+            return
+        self._window, options = window_size(room.room), replace(options, wait=True)
+        batches = Batches(jobs, self._window)
+        try:
+            await self._shed((), 1)  # no claims: only compacts
+            while batch := await batches.next():
+                done = {one.key: one async for one in put(batch, options, progress)}
+                # The node cannot repair a file that all holders lost, but the folder has it.
+                lost = [job for job in batch if job.repeatable and not (done[job.key].local or done[job.key].durable)]
+                if lost and room.takers:
+                    done |= {one.key: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
+                gone = await self.shed_files([key for key, one in done.items() if one.local and can_be_shed(one)])
+                for key, one in done.items():
+                    yield (
+                        replace(one, local=False, durable=one.durable - 1, wanted=one.wanted - 1)
+                        if key in gone
+                        else one
+                    )
+        except NoSpaceError as error:
+            if (short := self._short) is None:
+                raise
+            why = (
+                f"files stay on it until they are on {count_of(short.wanted, 'other node')}, and are on {short.durable}"
+            )
+            hint = advice_for(short, await self._link.ask(Status(), StatusReply))
+            raise NoSpaceError(f"This disk is full: {why}.", hint) from error
+
+    async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
+        """Claim and shed the blocks of a large file so far, if they fill the window."""
+        if await upload.claim_above(self._window):
+            self._next_parts[claim] = await self._shed([claim], self._next_parts.get(claim, 0))
+
+    async def shed_files(self, keys: Sequence[str]) -> set[str]:
+        """Shed all versions of these keys; return those whose current one has left."""
+        if not keys:
+            return set()
+        contents, home = await self._recorder.contents(), self._recorder.owner.device
+        views = (await contents.look_up_all(keys)).values()
+        versions = [view.current for view in views if view.current]
+        await self._roots.find_private(versions)  # so that it is remembered: their root pages may leave
+        claims = await FileOffloader(self._link, contents, home=home, small=TINY_SIZE_MAX).claims_of(views)
+        for some in batched(claims, BATCH_MAX):
+            await self._shed(some)
+        return {
+            one.version.key for one in await ask_copies(self._link, versions, home=home, prove=False) if one.offloaded
+        }
+
+    async def _shed(self, claims: Sequence[ClaimId], part: int = 0) -> int:
+        """Shed the parts of claims from this number on, and wait for the disk space; return the number behind them."""
+        with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched again, and must not end the put
+            while (reply := await self._link.ask(Offload(tuple(claims), OffloadStep.SHED, part), OffloadReply)).part:
+                part, self._short = reply.part, reply if reply.short else self._short
+        return part
+
+
+def can_be_shed(stored: Stored) -> bool:
+    """Whether a backup without a local copy drops that of this file."""
+    is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
+    return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and stored.wanted > 1

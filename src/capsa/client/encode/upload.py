@@ -1,0 +1,180 @@
+"""Send the blocks of one claim to the home: several at a time, counted, and claimed in parts on the way.
+
+The number of buffers limits memory: a block is encrypted into one of `BUFFERS`, which is reused when the home has it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Sequence, Sized
+from functools import partial
+from types import TracebackType
+from typing import TypeVar
+
+from capsa.client.claim.signer import Block, OpenClaim, PartBuilder, Signer, SizedBlocks, in_messages
+from capsa.client.encode.sealer import Chunk
+from capsa.client.link import HomeLink
+from capsa.core.batches import BATCH_MAX, pack
+from capsa.core.claims import PART_BLOCKS_MAX
+from capsa.core.control.commands import (
+    Keep,
+    Kept,
+    Offer,
+    Wanted,
+)
+from capsa.core.files.tree import SealedPage
+from capsa.net.rpc import RequestLimiter
+from capsa.runtime import Lane, Workers, flat_task_group
+
+BUFFERS = 6 * BATCH_MAX
+"""Chunks under way, of all files together."""
+_IDLE_BUFFERS = 3 * BATCH_MAX
+
+T = TypeVar("T")
+
+
+class Buffers:
+    """A limited number of reusable buffers for encrypted blocks."""
+
+    def __init__(self, count: int, size: int) -> None:
+        """Allow `count` buffers of `size` bytes, made when first needed."""
+        self._size = size
+        self._room = RequestLimiter(count, count)
+        self._free: list[bytearray] = []
+        self._lent = 0
+
+    async def take(self, count: int) -> list[bytearray]:
+        """Return so many buffers, once all of them are free; `give` must follow."""
+        await self._room.enter(count)
+        self._lent += count
+        return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]
+
+    def give(self, buffers: Sequence[bytearray], reusable: bool) -> None:
+        """Give back what one `take` returned. Those that may still be in use are not `reusable`."""
+        if reusable:
+            self._free += buffers
+        self._room.leave(len(buffers))
+        self._lent -= len(buffers)
+        if not self._lent:  # the source is the slower one, and may pause for long
+            del self._free[_IDLE_BUFFERS:]
+
+
+class Upload:
+    """Sends blocks within a context: `add` them inside; after leaving it without an error, the home has them all.
+
+    Full parts are signed on the way. The last blocks stay `unsigned` in the claim, to be signed with those of others.
+
+    Without `wait`, only the home has the blocks, and its node makes the copies afterwards; without `spread`, when
+    they are claimed. With `ask_first`, only blocks that it lacks are sent. The home may drop blocks before they are
+    claimed: then a `ChangedError` is raised, and the caller must begin again.
+    """
+
+    def __init__(
+        self,
+        link: HomeLink,
+        signer: Signer,
+        claim: OpenClaim,
+        *,
+        wait: bool = True,
+        spread: bool = True,
+        ask_first: bool = False,
+        part_blocks: int = PART_BLOCKS_MAX,
+        per_message: int = 1,
+    ) -> None:
+        self._link = link
+        self._signer = signer
+        self._claim = claim
+        self._part_blocks = part_blocks
+        self._wait = wait
+        self._spread = wait and spread
+        self._group = flat_task_group()
+        self._under_way: list[asyncio.Task[None]] = []
+        self._ask_first = ask_first
+        self._seems_stored = True
+        """Whether the home probably has the next block, too, so that asking is cheaper than sending."""
+        self.per_message = per_message
+        """How many blocks the home wants in one message, as it said last."""
+        self.blocks = 0
+        self.new_bytes = 0
+
+    async def __aenter__(self) -> Upload:
+        self._tasks = await self._group.__aenter__()
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self._group.__aexit__(kind, error, trace)
+
+    def start(self, adding: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        """Run something that adds blocks as a task of this context: it is cancelled as soon as anything fails."""
+        return self._tasks.create_task(adding)
+
+    def add(self, blocks: Sequence[Block], ended: Callable[[bool], None] = lambda reusable: None) -> None:
+        """Send blocks together. However that ends, `ended` is called, with whether their memory is reusable."""
+        sending = self._tasks.create_task(self._send(blocks))
+        sending.add_done_callback(lambda task: ended(not task.cancelled() and task.exception() is None))
+        for block in blocks:
+            if len(self._claim.unsigned) == self._part_blocks:
+                self._tasks.create_task(self._claim_part(*self._take_part()))
+            self.blocks += 1
+            self._claim.unsigned.append(block.sized)
+            self._under_way.append(sending)
+
+    async def seal_and_add(
+        self,
+        chunks: Sequence[Chunk],
+        seal: Callable[[Sequence[Chunk], Sequence[bytearray]], tuple[Sequence[Block], T]],
+        pool: Buffers,
+        workers: Workers,
+    ) -> T:
+        """Have chunks encrypted into buffers of a pool, and send the blocks; return what else `seal` returns."""
+        buffers = await pool.take(len(chunks))
+        try:
+            blocks, result = await workers.run(Lane.CIPHER, seal, chunks, buffers)
+        except BaseException:
+            pool.give(buffers, reusable=False)
+            raise
+        self.add(blocks, partial(pool.give, buffers))
+        return result
+
+    def add_pages(self, pages: Sequence[SealedPage]) -> None:
+        """Send sealed pages."""
+        for page in pages:
+            self.add([Block.of(page)])
+
+    async def claim_above(self, size: int) -> bool:
+        """Claim the blocks that were added, if they have `size` bytes or half fill a part; return whether they did."""
+        unsigned = self._claim.unsigned
+        if sum(size for _, size in unsigned) < size and 2 * len(unsigned) < self._part_blocks:
+            return False
+        await self._claim_part(*self._take_part())
+        return True
+
+    def _take_part(self) -> tuple[SizedBlocks, list[asyncio.Task[None]]]:
+        part, self._claim.unsigned, self._under_way = (self._claim.unsigned, self._under_way), [], []
+        return part
+
+    async def _send(self, blocks: Sequence[Block]) -> None:
+        blocks = list({block.id: block for block in blocks}.values())  # runs of zeros, say
+        if self._ask_first and self._seems_stored:
+            wanted = await self._link.ask(Offer(self._claim.id, tuple(block.id for block in blocks)), Wanted)
+            blocks = [blocks[index] for index in wanted.indexes]
+            self._learn(blocks, wanted.batch)
+        for batch in in_messages(blocks, self.per_message):
+            ids, sizes, payload = pack(batch)
+            kept = await self._link.ask(
+                Keep(self._claim.id, self._claim.copies, ids, sizes, self._spread), Kept, payload
+            )
+            self.new_bytes += sum(sizes[index] for index in kept.new)
+            self._learn(kept.new, kept.batch)
+
+    def _learn(self, new: Sized, batch: int) -> None:
+        self._seems_stored = not len(new)
+        self.per_message = max(1, min(batch, BATCH_MAX))
+
+    async def _claim_part(self, blocks: SizedBlocks, sends: Sequence[asyncio.Task[None]]) -> None:
+        await asyncio.gather(*sends)
+        parts = PartBuilder(partial(self._signer.commit, wait=self._wait))
+        await parts.add(self._claim, blocks)
+        await parts.finish()

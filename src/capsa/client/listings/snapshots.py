@@ -1,0 +1,309 @@
+"""Find the snapshots in an owner's catalog, open what they show, and count the copies that they lack."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents, LastingPages
+from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.client.listings.pages import ListingPages
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import Dot, VersionEntry, order_of
+from capsa.core.catalog.pages import Page
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.encryption import unseal
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import parse_root
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.keys import Label
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.listing import LISTING, UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
+from capsa.core.snapshots.record import (
+    BATCH_SIZE,
+    VERSION,
+    FolderSnapshotRecord,
+    InheritedRecord,
+    RepackedRecord,
+    SnapshotRecord,
+    SnapshotState,
+    was_forgotten,
+)
+from capsa.core.snapshots.runs import RunRecord
+from capsa.errors import LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+
+FOLDER: Final = ".capsa-snapshots"
+"""Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
+_OVERLAY: Final = NodeId(bytes(31) + b"\1")
+_IN_MEMORY: Final = bytes(32)
+"""A key for pages that are never stored."""
+
+
+class StoredSnapshot(Struct, frozen=True):
+    """A snapshot, and the entry of its file in the catalog.
+
+    If several devices wrote that file at once, the entry with the latest state counts, and `others` are the rest.
+    """
+
+    entry: VersionEntry
+    record: SnapshotRecord
+    others: tuple[VersionEntry, ...] = ()
+
+    @property
+    def dots(self) -> frozenset[Dot]:
+        """Return the dots of all these entries: a new entry replaces only them."""
+        return frozenset(entry.dot for entry in (self.entry, *self.others))
+
+    @property
+    def name(self) -> str:
+        return self.record.name
+
+    @property
+    def created(self) -> int:
+        return self.record.created
+
+    @property
+    def prefix(self) -> str:
+        return self.record.prefix
+
+    @property
+    def device(self) -> NodeId:
+        return self.record.device
+
+    @property
+    def maker(self) -> NodeId:
+        """Return the computer whose folder it shows; `device` is another one if that has written it anew."""
+        return self.record.maker if isinstance(self.record, InheritedRecord) else self.device
+
+    @property
+    def number(self) -> int:
+        return self.record.number
+
+    @property
+    def id(self) -> str:
+        return (self.record.first if isinstance(self.record, RepackedRecord) else self.record.batch).hex()
+
+    @property
+    def run(self) -> RunRecord | None:
+        """Return the run over a folder that made it; None if it shows the catalog."""
+        return self.record.run if isinstance(self.record, FolderSnapshotRecord | RepackedRecord) else None
+
+    @property
+    def partial(self) -> bool:
+        """Whether its run could not store all that it found."""
+        return bool(self.run and self.run.failed)
+
+    @property
+    def displaces(self) -> bool:
+        return self.run is not None and not (self.imported or self.interim)
+
+    @property
+    def interim(self) -> bool:
+        return bool(self.run and self.run.interim)
+
+    @property
+    def imported(self) -> bool:
+        return bool(self.run and self.run.imported)
+
+
+class UnreadableSnapshot(StoredSnapshot, frozen=True):
+    """A snapshot whose file cannot be read. Its record has only what the catalog tells: its computer, time and id."""
+
+    lost: bool = False
+    """Whether all nodes answered, and none has the file."""
+
+    @classmethod
+    def of(cls, view: KeyView, *, lost: bool) -> UnreadableSnapshot:
+        entry, *others = view.snapshots
+        batch = entry.claim[:BATCH_SIZE]
+        with suppress(ValueError):  # the key ends with the beginning of the id
+            batch = bytes.fromhex(entry.key[-BATCH_SIZE:]).ljust(BATCH_SIZE, b"\0")
+        created = max(0, entry.mtime_ns // 10**9)
+        record = SnapshotRecord(VERSION, SnapshotState.WHOLE, entry.dot.device, 0, created, "", "", batch)
+        return cls(entry, record, tuple(others), lost)
+
+
+def by_number(snapshot: StoredSnapshot) -> int:
+    """Sort the snapshots of one device and folder in the order in which they were made."""
+    return snapshot.number
+
+
+def open_snapshot(link: HomeLink, snapshot: StoredSnapshot, pages: dict[BlockId, Page] | None = None) -> Contents:
+    """Return what a snapshot shows; `pages` is a cache to share with others."""
+    return Contents(link, {LISTING: snapshot.record.listing}, pages)
+
+
+def open_entries(link: HomeLink, entries: Iterable[VersionEntry], beneath: Contents | None = None) -> Contents:
+    """Return versions as a listing that is stored nowhere, together with what the contents `beneath` show."""
+    writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
+    for entry in sorted(entries, key=order_of):
+        writer.add(entry)
+    roots = {_OVERLAY: writer.finish(), **(beneath.roots if beneath else {})}
+    made = {page.id: page.block for page in writer.take_pages()}
+    return Contents(link, roots, made={**made, **(beneath.made if beneath else {})})
+
+
+async def open_remains(link: HomeLink, snapshot: StoredSnapshot) -> Contents:
+    """Return what the readable pages of a damaged snapshot show."""
+    pages = await ListingPages.read(link, [snapshot.record.listing])
+    return open_entries(link, [version async for version, _ in pages.versions()])
+
+
+async def open_snapshots(
+    link: HomeLink, snapshots: Sequence[StoredSnapshot], lasting: LastingPages | None = None
+) -> Contents:
+    """Return what snapshots, given the oldest first, show together: each key as the newest that covers it has it.
+
+    Makes a listing in memory that shares their leaves. `lasting` is a cache to share with others.
+    """
+    if len(snapshots) == 1:
+        return Contents(link, {LISTING: snapshots[0].record.listing}, lasting=lasting)
+    writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
+    pages: dict[BlockId, Page] = {}
+    for keys, place in layers([one.prefix for one in snapshots]):
+        contents = open_snapshot(link, snapshots[place], pages)
+        leaves, _ = await contents.drive(pages_of(snapshots[place].record.listing))
+        for span, leaf in spans_of(leaves):
+            if leaf is None or keys.common(span) is None:
+                continue
+            ends_inside = leaf.below is not None and (keys.high is None or leaf.below[0] <= keys.high)
+            if leaf.child.key in keys and ends_inside and writer.at_cut:
+                writer.take_over(leaf.child)
+                continue
+            for entry in await contents.drive(versions_on(leaf)):
+                if entry.key in keys:
+                    writer.add(entry)
+    root = writer.finish()
+    return Contents(link, {LISTING: root}, lasting=lasting, made={page.id: page.block for page in writer.take_pages()})
+
+
+async def read_snapshots(
+    link: HomeLink, contents: Contents, *states: SnapshotState, with_unreadable: bool = False
+) -> list[StoredSnapshot]:
+    """Return the snapshots in these states, by default the whole ones, the oldest first.
+
+    One whose file cannot be read is left out or, `with_unreadable`, returned as an `UnreadableSnapshot`. If another
+    device wrote it and it is only out of reach, it is also a gap of the `contents`. Raises `FormatError` for one of a
+    later capsa.
+    """
+    views = [view async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
+    records: dict[bytes, SnapshotRecord] = {}
+    out_of_reach = set[BlockId]()
+    for some in batched([entry for view in views for entry in view.snapshots], LIST_MAX):
+        blocks = await fetch_small(link, contents, some, out_of_reach)
+        for entry in some:
+            if entry.root not in blocks:
+                continue
+            records[entry.root] = _parse_record(entry, blocks[BlockId(entry.root)])
+    found: list[StoredSnapshot] = []
+    for view in views:
+        known = [entry for entry in view.snapshots if entry.root in records]
+        if not known:
+            if with_unreadable:
+                found.append(
+                    UnreadableSnapshot.of(view, lost=out_of_reach.isdisjoint(one.root for one in view.snapshots))
+                )
+            continue
+        entry, *others = sorted(known, key=lambda one: records[one.root].state, reverse=True)
+        record = records[entry.root]
+        if record.state is SnapshotState.WHOLE and was_forgotten(record.device, view.removals, contents.roots):
+            record = replace(record, state=SnapshotState.ENDING)
+        found.append(StoredSnapshot(entry, record, tuple(others)))
+    wanted = states or (SnapshotState.WHOLE,)
+    return sorted(
+        (one for one in found if one.record.state in wanted), key=lambda one: (one.created, one.record.number)
+    )
+
+
+async def read_forgotten(link: HomeLink, contents: Contents, snapshot_id: str) -> StoredSnapshot | None:
+    """Return a snapshot that was forgotten, if the bins still have its file."""
+    cursor = UnionCursor(contents.roots.values(), KeyRange.under(FOLDER + SEPARATOR))
+    files: list[VersionEntry] = []
+    while found := await contents.drive(cursor.next_entries()):
+        files += [entry for entry in found[1] if isinstance(entry, VersionEntry)]
+    # The key of its first file ends with the beginning of the id. Compaction changes the key, and keeps the time.
+    times = {entry.mtime_ns for entry in files if entry.key.endswith(snapshot_id[:BATCH_SIZE])}
+    for entry in sorted((one for one in files if one.mtime_ns in times), key=lambda one: -one.lamport):
+        with suppress(NotFoundError):
+            snapshot = StoredSnapshot(entry, _parse_record(entry, await link.fetch(BlockId(entry.root), keep=True)))
+            if snapshot.id == snapshot_id and snapshot.record.listing:
+                return snapshot
+    return None
+
+
+async def is_whole_record(link: HomeLink, entry: VersionEntry) -> bool:
+    """Whether a file of a snapshot can be read, and says that the snapshot is whole."""
+    state = None
+    with unless_unreadable():
+        state = _parse_record(entry, await link.fetch(BlockId(entry.root), keep=True)).state
+    return state is SnapshotState.WHOLE
+
+
+def _parse_record(entry: VersionEntry, block: memoryview) -> SnapshotRecord:
+    return SnapshotRecord.parse(parse_root(unseal(entry.root_key, Label.SEAL_PAGE, block)).inline)
+
+
+async def fetch_small(
+    link: HomeLink, contents: Contents, entries: Sequence[VersionEntry], out_of_reach: set[BlockId] | None = None
+) -> dict[BlockId, memoryview]:
+    """Return the blocks of these small files, without the lost ones: most come together.
+
+    Those that are `out_of_reach` are added to that set. Without it, one of this device raises `UnreachableError`.
+    """
+    blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
+    gathered = Gathered((), lost=False)
+    if left := tuple(entry.root for entry in entries if entry.root not in blocks):
+        with suppress(UnknownKindError):  # unlike a fetch, this does not dial nodes that are off for each block
+            gathered = await link.ask(Gather(left), Gathered)
+    for entry in entries:
+        if entry.root not in blocks:
+            try:
+                if entry.root in gathered.missing and not gathered.lost:
+                    raise UnreachableError(
+                        "No node that answers has a block that is needed.", "Try again when more nodes are running."
+                    )
+                blocks[BlockId(entry.root)] = await link.fetch(BlockId(entry.root), keep=True)
+            except NotFoundError:
+                continue
+            except LostConnectionError:
+                raise
+            except UnreachableError:
+                is_gap = await contents.do_without(entry.dot.device, lost=False)
+                if out_of_reach is not None:
+                    out_of_reach.add(entry.root)
+                elif not is_gap:
+                    raise
+    return blocks
+
+
+async def recount(link: HomeLink, snapshots: Sequence[StoredSnapshot], home: NodeId) -> list[StoredSnapshot]:
+    """Return these snapshots, each with the number of versions that lack copies now: missing copies come later.
+
+    Counts only those that this `home` made.
+    """
+    whole = (one for one in snapshots if one.record.state is SnapshotState.WHOLE)
+    due = [one for one in whole if one.record.lacking and one.device == home]
+    pages, by_users = await ListingPages.read(link, [one.record.listing for one in due]), Counter[int]()
+    async for batch in abatched(pages.versions(), BATCH_MAX):
+        found = await ask_copies(link, [version for version, _ in batch], home=home, prove=False)
+        for (_, users), copies in zip(batch, found, strict=True):
+            by_users[users] += copies.under_replicated or not copies.wanted  # none are wanted if it was never claimed
+    lacking = {
+        one.entry.key: sum(count for users, count in by_users.items() if users >> place & 1)
+        for place, one in enumerate(due)
+        if not pages.unreadable >> place & 1
+    }
+    return [
+        replace(one, record=replace(one.record, lacking=lacking[one.entry.key])) if one.entry.key in lacking else one
+        for one in snapshots
+    ]

@@ -1,0 +1,287 @@
+"""Offload files: have other nodes hold all copies, and free this home's disk. Also fetch them back."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
+from capsa.client.link import HomeLink
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.snapshots import read_snapshots
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.claims import BATCH_SIZE, ClaimsOfBatch, SnapshotClaims
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.copies.offload import (
+    PAGE_BLOCK_SIZE_MAX,
+    TINY_SIZE_MAX,
+    Offload,
+    OffloadReply,
+    OffloadStep,
+    RoomReply,
+    TellRoom,
+)
+from capsa.core.files.names import nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.text.quantities import count_of
+from capsa.errors import CapsaError, NotFoundError, UnknownKindError, UnreachableError
+
+_TOGETHER: Final = 256
+_SIZE_TOGETHER: Final = 1024 * 1024 * 1024
+"""Files, and their bytes, that are offloaded together: small ones share requests, and a failure costs little."""
+_ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth")
+
+
+class Offloaded(Struct, frozen=True):
+    """The outcome for one key: the bytes of its versions that were offloaded, or fetched back; `error` if that failed.
+
+    `stays` says why a file is left as it is: it is `small`, or another `device` stored it and keeps it.
+    """
+
+    key: str
+    size: int = 0
+    stays: str = ""
+    error: CapsaError | None = None
+
+
+class _File(Struct, frozen=True):
+    """A key, and those versions that can be offloaded."""
+
+    key: str
+    versions: tuple[VersionEntry, ...]
+    in_snapshots: frozenset[ClaimId] = frozenset()
+    """The claims by which snapshots keep the same data."""
+
+    @property
+    def size(self) -> int:
+        return sum(version.size for version in self.versions)
+
+    @property
+    def claims(self) -> set[ClaimId]:
+        return {version.claim for version in self.versions}
+
+    @property
+    def all_claims(self) -> set[ClaimId]:
+        return self.claims | self.in_snapshots
+
+
+class _Short(Struct):
+    """Claims that too few other nodes have, and the last reply about some."""
+
+    claims: set[ClaimId] = field(default_factory=set)
+    reply: OffloadReply = OffloadReply()
+
+
+class FileOffloader:
+    """Offloads files that this home stored or inherited."""
+
+    def __init__(
+        self,
+        link: HomeLink,
+        contents: Contents,
+        *,
+        home: NodeId,
+        undo: bool = False,
+        dry_run: bool = False,
+        progress: Callable[[int], None] = lambda size: None,
+        small: int = PAGE_BLOCK_SIZE_MAX,
+    ) -> None:
+        """With `undo`, files are fetched back. `progress` gets bytes. Files of up to `small` bytes are left alone."""
+        self._link = link
+        self._contents = contents
+        self._home = home
+        self._undo = undo
+        self._dry_run = dry_run
+        self._progress = progress
+        self._small = small
+        self._own: dict[NodeId, bool] = {}
+
+    def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
+        """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
+
+        async def named() -> AsyncIterator[KeyView]:
+            for some in batched(dict.fromkeys(keys), _TOGETHER):
+                for view in (await self._contents.look_up_all(some)).values():
+                    yield view
+
+        return self._offload_all(named())
+
+    def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
+        """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
+        return self._offload_all(view async for view in self._contents.scan_folder(selection.key) if view.versions)
+
+    async def claims_of(self, views: Iterable[KeyView]) -> list[ClaimId]:
+        """Return the claims that keep the versions of these keys at home."""
+        files = [one for view in views if view.versions and isinstance(one := await self._select(view), _File)]
+        return [claim for file in await self._with_snapshots(files) for claim in sorted(file.all_claims)]
+
+    async def _offload_all(self, views: AsyncIterator[KeyView]) -> AsyncIterator[Offloaded]:
+        batch: list[_File | Offloaded] = []
+        size = 0
+        async for view in views:
+            batch.append(one := await self._select(view))
+            size += one.size
+            if len(batch) == _TOGETHER or size >= _SIZE_TOGETHER:
+                for outcome in await self._finish(batch):
+                    yield outcome
+                batch, size = [], 0
+        for outcome in await self._finish(batch):
+            yield outcome
+
+    async def _select(self, view: KeyView) -> _File | Offloaded:
+        """Return what is to be done for a key, or the outcome if nothing is."""
+        if not view.versions:
+            return Offloaded(view.key, error=await self._nothing(view.key))
+        for device in {version.dot.device for version in view.versions} - self._own.keys():
+            self._own[device] = await is_own(self._link, device, home=self._home)
+        large = [version for version in view.versions if self._is_large(version)]
+        own = tuple(version for version in large if self._own[version.dot.device])
+        if self._undo:  # small files are not here either, if they are inherited or shed
+            small = [one for one in view.versions if not self._is_large(one) and self._own[one.dot.device]]
+            mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
+            shed = mine and (room := await ask_room(self._link, mine[:BATCH_MAX])) and room.shed
+            own += tuple(one for one in small if shed or one.dot.device != self._home)
+        if not own:
+            return Offloaded(view.key, stays="device" if large else "small")
+        return _File(view.key, own)
+
+    def _is_large(self, version: VersionEntry) -> bool:
+        """Whether a version keeps much here; a small one does so in a large pack."""
+        return max(version.size, version.packing.pack_size if version.packing else 0) > self._small
+
+    async def _finish(self, batch: Sequence[_File | Offloaded]) -> list[Offloaded]:
+        inherited = [v for one in batch if isinstance(one, _File) for v in one.versions if v.dot.device != self._home]
+        found = await ask_copies(self._link, inherited, home=self._home, prove=False)
+        unknown = {copies.version.key for copies in found if not copies.counted}
+        batch = [
+            Offloaded(one.key, error=_unknown("it stays as it is")) if one.key in unknown else one for one in batch
+        ]
+        files = [one for one in batch if isinstance(one, _File)]
+        done = iter(await self._carry_out(await self._with_snapshots(files)) if files else ())
+        return [next(done) if isinstance(one, _File) else one for one in batch]
+
+    async def _with_snapshots(self, files: Sequence[_File]) -> list[_File]:
+        """Find the claims of snapshots on these files: they would keep the data here."""
+        found: defaultdict[str, set[ClaimId]] = defaultdict(set)
+        versions = [(version, file.key) for file in files for version in file.versions]
+        # Among inherited claims on the same packs, the node cannot tell those of snapshots from those of other files.
+        snapshots = await read_snapshots(self._link, self._contents) if versions else []
+        others = {one.device for one in snapshots} - {self._home}
+        revoked = {device for device in sorted(others) if await is_own(self._link, device, home=self._home)}
+        pages = await ListingPages.read(self._link, [one.record.listing for one in snapshots if one.device in revoked])
+        with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
+            for some in batched(versions, _TOGETHER):
+                shown = pages.versions(KeyRange.only(key) for _, key in some)
+                batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
+                asked = SnapshotClaims(
+                    tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches
+                )
+                while True:
+                    reply = await self._link.ask(asked, ClaimsOfBatch)
+                    for claim, place in zip(reply.claims, reply.places, strict=True):
+                        found[some[place][1]].add(ClaimId(claim))
+                    if len(reply.claims) < LIST_MAX or reply.claims[-1] <= asked.after:  # an older node has no more
+                        break
+                    asked = replace(asked, after=reply.claims[-1])
+        return [replace(file, in_snapshots=frozenset(found[file.key])) for file in files]
+
+    async def _nothing(self, key: str) -> NotFoundError:
+        if await self._contents.is_folder(key):
+            return NotFoundError(f"{key} is a folder, not a file.", f"'capsa offload -r {key}' offloads all in it.")
+        return nothing_under(key)
+
+    async def _carry_out(self, files: Sequence[_File]) -> list[Offloaded]:
+        versions = [version for file in files for version in file.versions]
+        claims = [claim for file in files for claim in sorted(file.all_claims)]
+        before = await self._find_offloaded(versions)
+        if self._dry_run:
+            return [self._done(file, before) for file in files]
+        if self._undo:
+            try:
+                await self._take(OffloadStep.RETURN, claims)
+            except (NotFoundError, UnreachableError) as error:  # try each file alone, to find the one that fails
+                if len(files) == 1:
+                    return [Offloaded(files[0].key, error=error)]
+                return [outcome for file in files for outcome in await self._carry_out([file])]
+            return [self._done(file, before) for file in files]
+        short = await self._take(OffloadStep.SPREAD, [claim for claim in claims if claim not in before])
+        refused = {claim for file in files if not short.claims.isdisjoint(file.all_claims) for claim in file.all_claims}
+        await self._take(OffloadStep.RETURN, sorted(refused - before))  # of which nothing was deleted yet
+        left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
+        offloaded = await self._find_offloaded(versions)
+        outcomes, status = [], await self._link.ask(Status(), StatusReply)
+        for file in files:
+            if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
+                outcomes.append(self._done(file, before))
+            else:
+                kept = not file.claims <= offloaded
+                outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, status, kept=kept)))
+        return outcomes
+
+    def _done(self, file: _File, before: set[ClaimId]) -> Offloaded:
+        """Return the outcome for a file that is as it should be; `before`, these claims were offloaded."""
+        changed = (version.size for version in file.versions if (version.claim in before) is self._undo)
+        return Offloaded(file.key, sum(changed))
+
+    async def _find_offloaded(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
+        found = await ask_copies(self._link, versions, home=self._home)
+        return {copies.version.claim for copies in found if copies.offloaded}
+
+    async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
+        """Have the node take a step with all parts of these claims."""
+        short = _Short()
+        for some in batched(claims, BATCH_MAX):
+            part = 0
+            while True:
+                reply = await self._link.ask(Offload(tuple(some), step, part), OffloadReply)
+                if step is not OffloadStep.FREE:
+                    self._progress(reply.size)
+                if reply.short:
+                    short.claims |= {some[place] for place in reply.short if place < len(some)}
+                    short.reply = reply
+                if not reply.part:
+                    break
+                part = reply.part
+        return short
+
+
+async def ask_room(link: HomeLink, claims: Sequence[ClaimId] = ()) -> RoomReply | None:
+    """Return what the home's node says of its room; None if it is too old to shed files."""
+    with suppress(UnknownKindError):
+        return await link.ask(TellRoom(tuple(claims)), RoomReply)
+    return None
+
+
+def _unknown(what: str) -> UnreachableError:
+    return UnreachableError(f"Its copies are not known, so {what}.", "Run 'capsa repair', then try again.")
+
+
+def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> UnreachableError:
+    what = "nothing was deleted here" if kept else "some of it is still here"
+    if not reply.wanted:
+        return _unknown(what)
+    nodes = count_of(reply.wanted, "other node")
+    return UnreachableError(f"It must be on {nodes}, and is on {reply.durable}: {what}.", advice_for(reply, status))
+
+
+def advice_for(reply: OffloadReply, status: StatusReply) -> str:
+    """Return what to do if too few other nodes have copies."""
+    hint = "Switch on more of the other nodes, invite members, or have them free some space."
+    if (lacking := reply.wanted - status.alive - status.suspect - status.gone) > 0:
+        is_next = lacking == 1 and reply.wanted <= len(_ORDINALS)
+        members = f"a {_ORDINALS[reply.wanted - 1]} member" if is_next else count_of(lacking, "more member")
+        hint = f"You need {members}, or fewer copies."
+    elif reply.away:
+        hint = f"Try again when they are online: {', '.join(line.name for line in reply.away)}."
+    return hint

@@ -1,0 +1,497 @@
+"""Copy and move stored files: write new root pages, claim the other blocks once more, and record both with one head.
+
+Every new version has a claim of its own. Had it the old one, another device that removes the old key at the same time
+would release the blocks of the new key. A file is added and taken away by one head, so that it always has a name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable, Sequence
+from typing import Final
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.versions import Expected, version_id
+from capsa.client.claim.journal import Journal
+from capsa.client.claim.signer import Block, OpenClaim, keep_small
+from capsa.client.commit.changes import CONDITION_UNKNOWN, Arrival, NoHolderError, is_alone
+from capsa.client.commit.folders import folders_around, forget_folders
+from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, Recorder
+from capsa.client.copies.counts import ask_copies
+from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
+from capsa.client.files.blocks import BlockInfo, blocks_of
+from capsa.client.files.media import media_type_after
+from capsa.client.scan.jobs import Stored, check_put_key
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import without_rules
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.moves import (
+    Route,
+    Step,
+    copied_version,
+    former_roots,
+    is_shared,
+    note_of,
+    plan_step,
+    removals_of,
+)
+from capsa.core.catalog.notes import as_another, with_packing
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.control.commands import Offer, Wanted
+from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
+from capsa.core.files.packer import Content, Packer
+from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, PackedRoot, Root, Shape, name_on_page
+from capsa.core.files.tree import Metadata
+from capsa.core.ids import BlockId
+from capsa.core.keys import ENTROPY_SIZE
+from capsa.core.messages import LIST_MAX
+from capsa.errors import (
+    CapsaError,
+    ChangedError,
+    IntegrityError,
+    RefusedError,
+    SurpriseError,
+    UnreachableError,
+    UsageError,
+)
+from capsa.runtime import Entropy, Lane, Workers
+
+VERSIONS_MAX: Final = 1000
+"""Versions that are recorded together; a key that has more takes several heads."""
+_TRIES: Final = 3
+_NOT_NOW: Final = "Nothing can be moved now"
+
+
+class Moved(Struct, frozen=True):
+    """A key that was copied or moved: its newest version is `stored` at the target, with so many `versions` in all."""
+
+    source: str
+    stored: Stored
+    versions: int = 1
+
+
+class _Carried(Struct):
+    """A version on its way: as it was, as it will be, and its new claim.
+
+    `roots` has the sizes of its root page, and of those `formers` that still exist. The cap of a `shared` one was
+    handed out.
+    """
+
+    old: VersionEntry
+    new: VersionEntry
+    claim: OpenClaim
+    formers: Sequence[BlockId] = ()
+    roots: dict[BlockId, int] = field(default_factory=dict)
+    shared: bool = False
+
+
+class Mover:
+    """Copies and moves files and folders within the owner's catalog."""
+
+    def __init__(
+        self,
+        recorder: Recorder,
+        journal: Journal,
+        roots: RootReader,
+        *,
+        workers: Workers,
+        entropy: Entropy,
+        shape: Shape,
+    ) -> None:
+        self._recorder = recorder
+        self._link = recorder.link
+        self._owner = recorder.owner
+        self._journal = journal
+        self._roots = roots
+        self._workers = workers
+        self._entropy = entropy
+        self._shape = shape
+
+    async def check(self, route: Route) -> None:
+        """Raise why any file of a route cannot be copied or moved, as far as the catalog tells; change nothing."""
+        route.check()
+        contents = await self._recorder.contents()
+        if route.move:
+            contents.check_whole(_NOT_NOW)
+        current = route.version or (await contents.look_up(route.source)).current
+        is_folder = bool(await contents.views(KeyRange.under(route.source + SEPARATOR), 1))
+        if current is None and not is_folder:
+            raise nothing_under(route.source)
+        await self._check_merge(contents, route, is_folder or (current is not None and current.kind is Kind.FOLDER))
+        for keys in _ranges(route):
+            cursor = UnionCursor(contents.roots.values(), keys)
+            while views := await contents.drive(cursor.next_keys(VERSIONS_MAX)):
+                await self._plan(contents, route, views)
+
+    async def _check_merge(self, contents: Contents, route: Route, is_folder: bool) -> None:
+        below = KeyRange.under(route.target + SEPARATOR)
+        if route.source == route.target or (is_folder and route.merge) or not await contents.views(below, 1):
+            return
+        into = f"Write {route.target}/ to put it into that folder"
+        merging = ", or --merge to join the two, as after an interruption." if is_folder else "."
+        raise RefusedError(f"{route.source} cannot be {route.done}: the folder {route.target} exists.", into + merging)
+
+    async def carry(self, route: Route, expected: Expected | None = None) -> AsyncIterator[Moved]:
+        """Copy or move all files of a route; yield each once it is durable and recorded, in the order of keys.
+
+        Raises as `check` before anything is changed, and `SurpriseError` unless the target key holds what is
+        `expected`. After a later error, or a crash, each file is under one of its two names.
+        """
+        await self.check(route)
+        done = False
+        for keys in _ranges(route):
+            rest, begun = keys, 0
+            while found := await self._carry_next(route, rest, expected, begun=bool(begun)):
+                steps, carried, known_by, whole = found
+                if not whole:
+                    begun += len(carried)
+                    continue
+                if route.move:
+                    await self._journal.forget([step.source for step in steps])
+                for moved in await self._outcomes(steps, carried, known_by):
+                    done = True
+                    yield replace(moved, versions=moved.versions + begun)
+                rest, begun = rest.after(steps[-1].source), 0
+        if not done:  # another command was first
+            raise nothing_under(route.source)
+
+    async def duplicate(
+        self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
+    ) -> Arrival:
+        """Claim the bytes of a version for a new one with another key, time or retention; the caller records it.
+
+        The claim also keeps these `formers`, the root pages that it had before it was moved.
+        """
+        route, claim = Route(version.key, key, move=False), self._recorder.new_claim()
+        await self._journal.note_open([claim])
+        one = self._begin(version, replace(as_another(version, key, claim, retain_until), mtime_ns=mtime_ns))
+        one.formers = [*formers]
+        try:
+            await self._write_roots(route, [one])
+            await self._claim(route, [one])
+        except CapsaError:
+            await self._recorder.signer.give_up([claim])
+            raise
+        return Arrival(one.new, one.claim)
+
+    def _begin(self, old: VersionEntry, new: VersionEntry) -> _Carried:
+        copies = self._owner.copies_of(new.copies)
+        return _Carried(old, replace(new, copies=copies), OpenClaim(new.claim, copies, new.retain_until))
+
+    async def _carry_next(
+        self, route: Route, keys: KeyRange, expected: Expected | None, *, begun: bool
+    ) -> tuple[list[Step], list[_Carried], int | None, bool] | None:
+        """Carry the first keys of a range with one head; None if it has none.
+
+        Return also how many nodes know of them, and whether they are whole: else older versions of one key have moved,
+        which is then `begun`.
+        """
+        if begun:
+            route, expected = replace(route, new_version=True), None
+        for left in reversed(range(_TRIES)):
+            contents = await self._recorder.contents()
+            views = await _first_views(contents, keys, 1 if begun else VERSIONS_MAX, route)
+            if not views:
+                return None
+            steps, whole = _fitting(await self._plan(contents, route, views, expected))
+            versions = [(step.target, version) for step in steps for version in step.carried]
+            claims = await self._journal.open_again([(key, one.claim) for key, one in versions]) if versions else []
+            carried = [
+                self._begin(one, as_another(one if route.move else without_rules(one), key, claim, 0))
+                for (key, one), claim in zip(versions, claims, strict=True)
+            ]
+            by_key = {view.key: view for view in views}
+            for one in carried:
+                if route.move and one.old.kind is Kind.FILE:  # only files can be shared
+                    one.formers = [one.old.root, *former_roots(by_key[one.old.key], one.old)]
+                    one.shared = is_shared(by_key[one.old.key], one.old)
+            try:
+                await self._write_roots(route, carried)
+                await self._claim(route, carried)
+                if route.needs_holder and any(is_alone(one.new.copies, one.claim.durable) for one in carried):
+                    raise NoHolderError(route.target)
+                return steps, carried, await self._record(route, steps, carried, expected), whole
+            except CapsaError as error:
+                await self._recorder.signer.give_up(claims)
+                if not isinstance(error, ChangedError) or not left:
+                    raise
+        raise AssertionError("The last try returns or raises.")
+
+    async def _plan(
+        self, contents: Contents, route: Route, views: Iterable[KeyView], expected: Expected | None = None
+    ) -> list[Step]:
+        present = [view for view in views if _has_something(route, view)]
+        targets = [route.target_of(view.key) for view in present]
+        statuses = await contents.survey(targets)
+        steps, now = [], self._recorder.clock.now()
+        for view, key in zip(present, targets, strict=True):
+            status = statuses[key]
+            if expected is not None and key == route.target and not expected(_held(status)):
+                raise SurpriseError(key)
+            steps.append(plan_step(route, view, status, now))
+        same = [
+            (copied_version(route, view), step.there) for view, step in zip(present, steps, strict=True) if step.there
+        ]
+        plain = await self._find_less_private(same)
+        for index, (view, key) in enumerate(zip(present, targets, strict=True)):
+            if key in plain:
+                steps[index] = plan_step(route, view, statuses[key], now, less_private=True)
+            if steps[index].carried:
+                _check_key(route, steps[index])
+        return steps
+
+    async def _find_less_private(self, pairs: Sequence[tuple[VersionEntry, VersionEntry]]) -> set[str]:
+        """Return the keys of the second versions that are not private, where the first ones are."""
+        pairs = [(source, there) for source, there in pairs if source.kind is Kind.FILE and source.cap != there.cap]
+        private = await self._roots.find_private([source for source, _ in pairs]) if pairs else set()
+        targets = [there for source, there in pairs if source.key in private]
+        return {one.key for one in targets} - await self._roots.find_private(targets) if targets else set()
+
+    # --- root pages
+
+    async def _write_roots(self, route: Route, carried: Sequence[_Carried]) -> None:
+        """Bring the new root pages home and, for a move, the earlier ones."""
+        for some in batched(carried, size_max=ROOTS_SIZE, size=_root_size):
+            await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
+            found = await self._roots.read([one.old for one in some])
+            roots = [found.get(one.old.claim) or await self._roots.fetch(one.old) for one in some]
+            blocks = {one.id: one for one in await self._workers.run(Lane.SEAL, self._seal, some, roots)}
+            await keep_small(self._link, some[0].new.claim, 0, blocks.values(), spread=False)
+            kept = [(one, block) for one in some for block in {one.new.root, *one.formers} - one.roots.keys()]
+            await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
+
+    def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[Block]:
+        """Return the blocks with new root pages for the versions whose name or time changes."""
+        pages, packed = list[Block](), list[tuple[_Carried, PackedRoot]]()
+        for one, before in zip(carried, roots, strict=True):
+            name, media_type = last_part(one.new.key), before.media_type
+            if before.kind is Kind.FILE:
+                media_type = media_type_after(last_part(one.old.key), name, media_type)
+            root = replace(before, name=name_on_page(name), media_type=media_type, mtime_ns=one.new.mtime_ns)
+            if root != before and isinstance(root, PackedRoot):
+                packed.append((one, root))
+            elif root != before:
+                page = seal_like(self._owner.keys.convergence, self._entropy, root, before, one.old.cap)
+                pages.append(Block.of(page))
+                one.new = replace(one.new, root=page.id, root_key=page.key, media_type=media_type)
+                one.roots[page.id] = len(page.block)
+        return pages + (self._pack(packed) if packed else [])
+
+    def _pack(self, renamed: Sequence[tuple[_Carried, PackedRoot]]) -> list[Block]:
+        packer = Packer(self._owner.keys.convergence, self._entropy.take(ENTROPY_SIZE), self._shape)
+        pieces = [packer.add_root(Metadata.of(root), Content.of(root)) for _, root in renamed]
+        packer.finish()
+        for (one, root), piece in zip(renamed, pieces, strict=True):
+            old = one.new.packing
+            assert old is not None
+            size = old.size - old.stored + piece.stored
+            packing = replace(old, offset=piece.offset, stored=piece.stored, pack_size=piece.pack.size, size=size)
+            new = replace(one.new, root=piece.pack.id, root_key=piece.key, media_type=root.media_type)
+            one.new, one.roots[new.root] = with_packing(new, packing), piece.pack.size
+        return [Block(pack.id, memoryview(data)) for pack, data in packer.take_sealed()]
+
+    async def _find_kept(self, route: Route, kept: Sequence[tuple[_Carried, BlockId]]) -> None:
+        """Note the sizes of root pages that stay, without earlier ones that are gone, as after a stay in the bin."""
+        for some in batched(kept, LIST_MAX):
+            gone = await self._bring_home(route, some, optional=True)
+            sizes = {one.old.root: one.old.packing.pack_size for one, _ in some if one.old.packing}
+            sizes = {block: size for block, size in sizes.items() if block not in gone}
+            left = [block for _, block in some if block not in gone and block not in sizes]
+            while left:
+                blocks = await self._link.fetch_several(left) or {left[0]: await self._link.fetch(left[0])}
+                sizes |= {block: len(data) for block, data in blocks.items()}
+                left = [block for block in left if block not in sizes]
+            for one, block in some:
+                if block in sizes:
+                    one.roots[block] = sizes[block]
+
+    async def _bring_home(
+        self, route: Route, pages: Sequence[tuple[_Carried, BlockId]], *, optional: bool = False
+    ) -> set[BlockId]:
+        """Have the home keep pages. Return the `optional` ones that are gone; raise for others."""
+        gone: set[BlockId] = set()
+        claim = pages[0][0].new.claim
+        wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages)), Wanted)
+        for some in batched([pages[index] for index in wanted.indexes], TAKEN_BACK_MAX):
+            reply = await self._link.ask(TakeBack(claim, tuple(block for _, block in some)), TakenBack)
+            for index, ((one, block), size) in enumerate(zip(some, reply.sizes, strict=True)):
+                if size:
+                    continue
+                lost = index in reply.lost
+                if not optional or block == one.new.root or not (lost or one.old.dot.device == self._owner.device):
+                    raise _missing(route, one.old.key, lost=lost)
+                gone.add(block)
+        return gone
+
+    # --- claims
+
+    async def _claim(self, route: Route, carried: Sequence[_Carried]) -> None:
+        """Claim all blocks of the new versions. Nodes that have them give receipts; only root pages travel."""
+        known = await ask_copies(self._link, [one.old for one in carried], home=self._owner.device, prove=False)
+        parts = self._recorder.signer.adopting(listed=True)
+        for one, copies in zip(carried, known, strict=True):
+            elsewhere = copies.offloaded if copies.wanted else await self._lacks_chunks(route, one)
+            await parts.add_all(one.claim, self._blocks(route, one), elsewhere=elsewhere)
+        await parts.finish()
+        for one in carried:
+            if one.claim.durable < 1:  # its new claim keeps nothing anywhere
+                raise _missing(route, one.old.key, lost=False)
+
+    async def _lacks_chunks(self, route: Route, one: _Carried) -> bool:
+        """Whether the home lacks blocks of a version that another device stored."""
+        if one.old.blocks > 1:
+            chunks = (info.block async for info in self._blocks(route, one) if info.block not in one.roots)
+            async for ids in abatched(chunks, LIST_MAX):
+                if (await self._link.ask(Offer(one.claim.id, tuple(ids)), Wanted)).indexes:
+                    return True
+        return False
+
+    async def _blocks(self, route: Route, one: _Carried) -> AsyncIterator[BlockInfo]:
+        """Yield the blocks of a new version."""
+
+        async def fetch(block: BlockId) -> memoryview:
+            if block != one.new.root:
+                await self._bring_home(route, [(one, block)])
+            return await self._link.fetch(block)
+
+        for root in one.roots.items():
+            yield BlockInfo(*root)
+        if one.old.blocks > 1 or (one.new.packing and one.new.root != one.old.root):
+            blocks = 0
+            async for info in blocks_of(one.new.cap, fetch, self._shape):
+                blocks += 1
+                if info.block not in one.roots:
+                    yield info
+            one.new = replace(one.new, blocks=blocks)  # a new root page lies in another pack
+
+    # --- the catalog
+
+    async def _record(
+        self, route: Route, steps: Sequence[Step], carried: Sequence[_Carried], expected: Expected | None
+    ) -> int | None:
+        """Publish the steps; return how many nodes know of them. `ChangedError` if their keys changed meanwhile."""
+        if not any(step.carried or step.ended for step in steps):
+            return None
+
+        async def record(transaction: CatalogTransaction) -> HeadSpread | None:
+            before = transaction.before
+            if route.move:  # before any claim is retired
+                before.check_whole(_NOT_NOW)
+            if expected is not None:
+                before.check_whole(CONDITION_UNKNOWN)
+            if carried:
+                view = await before.look_up(carried[0].new.key)
+                if any(one.claim == carried[0].new.claim for one in (*view.versions, *view.removed, *view.metadata)):
+                    return None  # the node went away before it could answer
+            views = await before.look_up_all(step.source for step in steps)
+            if _fitting(await self._plan(before, route, views.values(), expected))[0] != list(steps):
+                raise ChangedError(f"{route.source} changed while it was {route.done}.", "Run the command again.")
+            return await self._publish(transaction, route, steps, carried)
+
+        published = await self._recorder.transact(record)
+        return None if published is None else published.known_by
+
+    async def _publish(
+        self, transaction: CatalogTransaction, route: Route, steps: Sequence[Step], carried: Sequence[_Carried]
+    ) -> HeadSpread | None:
+        for one in carried:
+            transaction.add_version(one.new)
+        if not route.move:
+            return await transaction.publish()
+        for one in carried:
+            formers = one.roots.keys() - (set() if one.shared else {one.new.root})
+            transaction.add_removal(one.new.key, note_of(one.new.root, formers))
+        successors = {one.old.claim: one.claim for one in carried}
+        for step in steps:
+            for dots in removals_of(step):
+                transaction.add_removal(step.source, dots)
+            for version in step.ended:
+                if (new := successors.get(version.claim)) is None:
+                    transaction.ended.append(version.claim)
+                else:  # nodes that are off keep their copies under the old claim, until the new one has all of its own
+                    transaction.replace_claim(version.claim, new.id, at_once=new.is_complete)
+        views = await transaction.before.look_up_all(step.source for step in steps)
+        emptied = {step.source for step in steps if set(views[step.source].versions) <= set(step.ended)}
+        left = set(folders_of(route.source)) - {*folders_of(route.target), route.target}
+        await forget_folders(
+            transaction, left.intersection(folders_around(emptied)), emptied, self._recorder.clock.now()
+        )
+        return await transaction.publish()
+
+    async def _outcomes(self, steps: Sequence[Step], carried: Sequence[_Carried], known_by: int | None) -> list[Moved]:
+        by_claim = {one.old.claim: one for one in carried}
+        there = await ask_copies(self._link, [step.there for step in steps if step.there], home=self._owner.device)
+        copies = {one.version.key: one for one in there}
+        outcomes = []
+        for step in steps:
+            versions = [by_claim[one.claim] for one in step.carried if not one.is_folder_metadata]
+            if step.there is not None:
+                outcomes.append(Moved(step.source, Stored.kept(step.there, copies[step.target])))
+            elif versions:
+                newest = versions[-1]
+                outcomes.append(
+                    Moved(step.source, Stored.of(newest.new, newest.claim.durable, known_by), len(versions))
+                )
+        return outcomes
+
+
+def _ranges(route: Route) -> list[KeyRange]:
+    """Return the keys of a route's source; a version is one of a single file."""
+    return KeyRange.of_folder(route.source)[: 1 if route.version else None]
+
+
+async def _first_views(contents: Contents, keys: KeyRange, limit: int, route: Route) -> list[KeyView]:
+    """Return the first keys of a range that have something to carry, up to about `limit` versions."""
+    cursor = UnionCursor(contents.roots.values(), keys)
+    views: list[KeyView] = []
+    count = 0
+    while count < limit and (view := await contents.drive(cursor.next_key())) is not None:
+        if _has_something(route, view):
+            views.append(view)
+            count += len(view.versions) + len(view.metadata) if route.move else 1
+    return views
+
+
+def _has_something(route: Route, view: KeyView) -> bool:
+    """Whether a key has something to carry. A hidden one stays where it is, unless a version of it is asked for."""
+    return bool(view.current or view.metadata or (route.version and view.versions))
+
+
+def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:
+    """Return the first steps, as many as one head takes, and whether they are whole: else it is a part of the first."""
+    first = next(batched(steps, size_max=VERSIONS_MAX, size=lambda step: len(step.carried)), [])
+    if first and len(first[0].carried) > VERSIONS_MAX:
+        oldest = first[0].carried[:VERSIONS_MAX]
+        return [replace(first[0], carried=oldest, ended=oldest)], False
+    return first, True
+
+
+def _root_size(one: _Carried) -> int:
+    """Return about the bytes of a version's root page: it holds a small file, or some 80 for each block."""
+    return one.old.size if one.old.blocks == 1 else min(80 * one.old.blocks, INLINE_SIZE_MAX)
+
+
+def _held(status: KeyStatus) -> str | None:
+    return None if status.current is None else version_id(status.current)
+
+
+def _check_key(route: Route, step: Step) -> None:
+    try:
+        check_put_key(step.target)
+    except UsageError as error:
+        raise UsageError(f"{step.source} cannot be {route.done}: {error.message}", "Choose another name.") from None
+
+
+def _missing(route: Route, key: str, *, lost: bool) -> CapsaError:
+    if lost:
+        return IntegrityError(f"{key} cannot be {route.done}: no node has all of it.", f"Run 'capsa verify {key}'.")
+    return UnreachableError(
+        f"{key} cannot be {route.done} now: no node that answers has all of it.",
+        "Run the command again when more nodes are running.",
+    )

@@ -1,0 +1,299 @@
+"""One put, batch by batch: find the changes, encode them, claim their blocks, and commit them with one head.
+
+While one batch is claimed and committed, the next one is compared and encoded.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Sequence
+from functools import partial
+from typing import TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.changes.backlog import Backlog
+from capsa.client.changes.detector import ChangeDetector, FileStatus, What
+from capsa.client.changes.plan import BatchPlan, PutRules
+from capsa.client.claim.journal import SeenFile
+from capsa.client.commit.changes import Change
+from capsa.client.commit.writer import Catalog
+from capsa.client.encode.pack_writer import PackWriter
+from capsa.client.encode.roots import RootReader
+from capsa.client.encode.sender import Draft, Sender
+from capsa.client.puts.metadata import MetadataChange, MetadataUpdater
+from capsa.client.scan.jobs import (
+    Batches,
+    Job,
+    Planned,
+    Preview,
+    Progress,
+    PutOptions,
+    Stored,
+    ignore_progress,
+)
+from capsa.core.catalog.notes import describe
+from capsa.core.files.pages import MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
+from capsa.errors import ChangedError, NoSpaceError
+from capsa.runtime import flat_task_group, loop_time
+
+_TRIES = 3
+_BLOCK_COST = 256
+"""About the bytes that a block of its own takes beside a file's content."""
+
+_Sent: TypeAlias = Sequence[Draft | Stored]
+"""Files that were sent, to be recorded, and those that failed."""
+
+
+class Stages(Struct, frozen=True):
+    """What does the work of a put."""
+
+    detector: ChangeDetector
+    roots: RootReader
+    metadata: MetadataUpdater
+    sender: Sender
+    packs: PackWriter
+    catalog: Catalog
+    shape: Shape
+
+
+class _Batch(Struct):
+    """A batch of files that were compared with the catalog."""
+
+    plan: BatchPlan
+    due: Sequence[Planned] = ()
+    """The files to commit with it, which may include some of earlier batches."""
+    sent: _Sent | None = None
+    """Their outcomes, once they are encoded and sent."""
+
+
+class PutPipeline:
+    """One put with its options."""
+
+    def __init__(self, stages: Stages, options: PutOptions, progress: Progress) -> None:
+        self._stages = stages
+        self._catalog = stages.catalog
+        self._recorder = stages.catalog.recorder
+        self._options = options
+        self._progress = progress
+        self._rules = PutRules(options, self._recorder.owner)
+
+    async def put(self, jobs: Iterable[Job]) -> AsyncIterator[Stored]:
+        """Store files as `Files.put` describes."""
+        await self._catalog.release_stale()
+        batches, backlog = Batches(jobs), Backlog()
+        batch, following = await self._compare(await batches.next()), await batches.next()
+        while batch.plan.jobs:
+            for stored in await self._store_metadata(batch.plan):
+                yield stored
+            if batch.sent is None:
+                planned = await self._with_policies(batch.plan.to_send)
+                for stored in await self._store(backlog.take_unless_fitting(planned)):
+                    yield stored
+                batch.due = backlog.take_due(planned, following, loop_time())
+            if not batch.due:
+                outcomes, batch, following = await self._report_and_compare(batch.plan, following, batches)
+                for stored in outcomes:
+                    yield stored
+                continue
+            for stored in await self._report(batch.plan):
+                yield stored
+            outcomes, ahead = await self._commit_and_begin(batch, following)
+            for stored in outcomes:
+                yield stored
+            if isinstance(ahead, BaseException):
+                raise ahead
+            batch, following = ahead or await self._compare(following), await batches.next()
+
+    async def put_unlisted(self, jobs: Iterable[Job]) -> AsyncIterator[Draft | Stored]:
+        """Send and claim files without adding them to the catalog; yield a draft or the error of each."""
+        batches = Batches(jobs)
+        while batch := await batches.next():
+            sent = await self._encode([(job, self._rules.least) for job in batch])
+            await self._claim([one for one in sent if isinstance(one, Draft)])
+            for one in sent:
+                yield one
+
+    async def preview(self, jobs: Iterable[Job]) -> AsyncIterator[Preview]:
+        """Yield what `put` would do with each file."""
+        batches = Batches(jobs)
+        while batch := await batches.next():
+            for status in await self._stages.detector.detect(batch, reread=self._options.reread, once=True):
+                yield self._rules.preview(status)
+
+    # --- two batches at a time
+
+    async def _report_and_compare(
+        self, plan: BatchPlan, following: Sequence[Job], batches: Batches
+    ) -> tuple[list[Stored], _Batch, list[Job]]:
+        """Report a batch that commits nothing, compare the next one and find a third at once: all wait for the node."""
+        async with flat_task_group() as group:
+            reporting = group.create_task(self._report(plan))
+            comparing = group.create_task(self._compare(following))
+            finding = group.create_task(batches.next())
+        return reporting.result(), comparing.result(), finding.result()
+
+    async def _commit_and_begin(
+        self, batch: _Batch, following: Sequence[Job]
+    ) -> tuple[list[Stored], _Batch | BaseException | None]:
+        """Commit a batch, if possible while the next one is sent: on a slow connection both wait for many answers.
+
+        That is so for small files, which do not delay others for long, with other keys. A failure of one batch does not
+        end the other, but if there was no space to commit this one, the next one is given up, too.
+        """
+        sent = await self._encode(batch.due) if batch.sent is None else batch.sent
+        keys, small = (
+            {job.key for job in (*batch.plan.jobs, *(job for job, _ in batch.due))},
+            self._stages.shape.inline_max,
+        )
+        if not following or any(job.size is None or job.size > small or job.key in keys for job in following):
+            return await self._commit(batch.due, sent), None
+        outcomes, ahead = await asyncio.gather(
+            self._commit(batch.due, sent), self._begin(following), return_exceptions=True
+        )
+        if isinstance(outcomes, BaseException):
+            if isinstance(outcomes, NoSpaceError) and isinstance(ahead, _Batch):
+                await self._give_up(ahead.sent or ())
+            raise outcomes
+        return outcomes, ahead
+
+    async def _begin(self, jobs: Sequence[Job]) -> _Batch:
+        batch = await self._compare(jobs)
+        if 2 * len(batch.plan.to_send) > len(jobs):  # a few are left to the backlog
+            batch.due = await self._with_policies(batch.plan.to_send)
+            batch.sent = await self._encode(batch.due)
+        return batch
+
+    # --- changes
+
+    async def _compare(self, jobs: Sequence[Job]) -> _Batch:
+        """Compare files with the catalog, and remember the fingerprints of unchanged ones that were read."""
+        statuses = await self._stages.detector.detect(jobs, reread=self._options.reread) if jobs else []
+        await self._catalog.journal.remember([one.seen for one in statuses if one.seen and one.what is What.UNCHANGED])
+        if self._options.private:  # a stream is not compared before it is sent: it counts as new
+            held = [one.version for one in statuses if one.version and one.what in (What.UNCHANGED, What.NEW)]
+            files = [version for version in held if version.kind is Kind.FILE]
+            plain = {version.key for version in files} - await self._stages.roots.find_private(files)
+            statuses = [replace(one, not_private=True) if one.job.key in plain else one for one in statuses]
+        return _Batch(self._rules.plan(statuses))
+
+    async def _report(self, plan: BatchPlan) -> list[Stored]:
+        """Return the outcomes of the files that are unchanged or refused."""
+        unchanged = await self._catalog.describe(plan.unchanged)
+        for stored in unchanged:
+            self._progress(stored.size)
+        return [
+            replace(one, metadata_changed=True) if one.key in plan.touched else one for one in unchanged
+        ] + plan.refused
+
+    async def _with_policies(self, statuses: Sequence[FileStatus]) -> list[Planned]:
+        """Return how to keep each file. One that follows a private version is private, unless the options say no."""
+        before = [status.version for status in statuses if status.version and self._options.private is None]
+        private = await self._stages.roots.find_private(before)
+        return [
+            (one.job, self._rules.policy(one, private=self._options.private or one.job.key in private))
+            for one in statuses
+        ]
+
+    async def _store_metadata(self, plan: BatchPlan) -> list[Stored]:
+        """Store new times, permissions and attributes; a file with missing blocks is sent again."""
+        changes = [
+            MetadataChange(describe(one.version, one.job.attributes), one.metadata, self._rules.policy(one))
+            for one in plan.to_redate
+            # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
+            if one.version and one.metadata and (self._options.local_copy or one.version.blocks == 1)
+        ]
+        stored = await self._stages.metadata.store(changes)
+        for one in stored.values():
+            self._progress(one.size)
+        left = await self._with_policies([one for one in plan.to_redate if one.job.key not in stored])
+        outcomes = [*stored.values(), *await self._store(left)]
+        if plan.to_note:
+            await self._catalog.note(plan.to_note)
+        return outcomes
+
+    # --- encode, claim and commit
+
+    async def _store(self, jobs: Sequence[Planned]) -> list[Stored]:
+        return await self._commit(jobs, await self._encode(jobs)) if jobs else []
+
+    async def _encode(self, jobs: Sequence[Planned], *, is_repeat: bool = False) -> _Sent:
+        """Encrypt and send files; once more if the home lost their blocks before they were claimed."""
+        pack = self._stages.packs.send if await self._packs_them([job for job, _ in jobs]) else None
+        send = partial(self._stages.sender.send, jobs, self._options, pack=pack)
+        try:
+            return await send(ignore_progress if is_repeat else self._progress)
+        except ChangedError:
+            if not _are_repeatable(jobs):
+                raise
+            return await send(ignore_progress)
+
+    async def _packs_them(self, jobs: Sequence[Job]) -> bool:
+        """Whether files are packed. The caps of a put go to anybody, and what is less than a pack is not worth one."""
+        if self._options.movable:
+            return (await self._recorder.forms()).for_owner
+        size = sum(_BLOCK_COST + (self._stages.shape.pack_size if job.size is None else job.size) for job in jobs)
+        return size > self._stages.shape.pack_size_min and (await self._recorder.forms()).for_members
+
+    async def _claim(self, drafts: Sequence[Draft]) -> None:
+        """Claim the blocks that no part claims yet."""
+        has_old_holders = any(one.entry.packing for one in drafts) and not (await self._recorder.forms()).for_members
+        commit = self._recorder.signer.commit_leads_first if has_old_holders else self._recorder.signer.commit_all
+        await commit([draft.claim for draft in drafts], wait=self._options.wait)
+
+    async def _commit(self, jobs: Sequence[Planned], sent: _Sent) -> list[Stored]:
+        """Claim and commit what was sent; send it again if another command of this home gave it up meanwhile.
+
+        Encryption gives the same blocks, and the index finds packs, so nothing is sent twice.
+        """
+        for _ in range(_TRIES - 1):
+            try:
+                return await self._commit_once(sent)
+            except ChangedError:
+                if not _are_repeatable(jobs):
+                    raise
+                sent = await self._encode(jobs, is_repeat=True)
+        return await self._commit_once(sent)
+
+    async def _commit_once(self, sent: _Sent) -> list[Stored]:
+        failed, drafts = (
+            [one for one in sent if isinstance(one, Stored)],
+            [one for one in sent if isinstance(one, Draft)],
+        )
+        if not drafts:
+            return failed
+        try:
+            await self._claim(drafts)
+            added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
+            seen = [SeenFile(one.key, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
+            await self._catalog.journal.remember(seen)
+        except NoSpaceError:
+            await self._give_up(sent)
+            raise
+        return failed + [_outcome(draft, stored) for draft, (stored, _) in added]
+
+    def _change_of(self, draft: Draft) -> Change:
+        is_beside = draft.policy.beside == draft.entry.digest
+        further, new_metadata = self._options.new_version or is_beside, draft.policy.new_metadata or is_beside
+        return self._catalog.put(draft, further=further, new_metadata=new_metadata)
+
+    async def _give_up(self, sent: _Sent) -> None:
+        await self._recorder.signer.give_up([draft.claim.id for draft in sent if isinstance(draft, Draft)])
+
+
+def _outcome(draft: Draft, stored: Stored) -> Stored:
+    """Add to the outcome of a file what only its reading has shown."""
+    if stored.error is not None:
+        return stored
+    before, is_new = draft.policy.follows, not stored.unchanged
+    return replace(
+        stored,
+        redated=is_new and draft.entry.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
+        growing=is_new and draft.growing,
+        metadata_changed=draft.policy.new_metadata and before is not None and before.digest == draft.entry.digest,
+    )
+
+
+def _are_repeatable(jobs: Sequence[Planned]) -> bool:
+    return all(job.repeatable for job, _ in jobs)

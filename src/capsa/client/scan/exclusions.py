@@ -1,0 +1,314 @@
+"""What a put leaves out: the patterns of `--exclude` and of `.capsaignore` files, in the syntax of gitignore(5).
+
+`--exclude` also takes paths as a shell completes them. The rules decide about single paths; `capsa.client.scan.walk`
+does not enter excluded folders.
+"""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+import unicodedata
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.files.gitignore import IgnorePattern, MalformedPatternError, parse_line
+from capsa.core.files.restic_patterns import ResticPatterns
+from capsa.core.text.charsets import decode_text
+from capsa.errors import UsageError
+
+_WARNINGS_MAX: Final = 20
+_NOT: Final = "!"
+_HERE: Final = "./"
+_SPECIAL: Final = re.compile(r"[\\*?\[\]]| \Z")
+"""Characters with a meaning in patterns, to be escaped in the name of an existing file."""
+IGNORE_FILE: Final = ".capsaignore"
+IGNORE_SIZE_MAX: Final = 1024 * 1024
+"""Bytes of one `.capsaignore`."""
+
+_LONE_CR: Final = re.compile(rb"\r(?!\])")
+"""The end of a line in a file without line feeds; `Icon[\\r]` is one pattern there, too."""
+
+
+class _Level(Struct, frozen=True):
+    """The patterns of one folder; paths below it begin at `start` of a full path.
+
+    Generated lists name thousands of files, so patterns without wildcards are looked up: `plain` has the place of the
+    last one for each text, `by_name` and `only_folders`. `wild` has the other places, the last first.
+    """
+
+    start: int
+    patterns: tuple[IgnorePattern, ...]
+    plain: Mapping[tuple[bytes, bool, bool], int]
+    wild: tuple[tuple[int, re.Pattern[bytes], bool, bool], ...]
+
+    @classmethod
+    def of(cls, start: int, parsed: Iterable[IgnorePattern | None]) -> _Level:
+        patterns = tuple(pattern for pattern in parsed if pattern is not None)
+        plain, wild = {}, []
+        for place, one in enumerate(patterns):
+            if isinstance(one.target, bytes):
+                plain[one.target, one.by_name, one.only_folders] = place
+            else:
+                wild.append((place, one.target, one.by_name, one.only_folders))
+        return cls(start, patterns, plain, tuple(reversed(wild)))
+
+    def verdict(self, path: bytes, *, is_folder: bool) -> bool | None:
+        """Return whether it excludes this path; None if no pattern fits."""
+        below, name, plain = path[self.start :], path.rpartition(b"/")[2], self.plain
+        last = max(plain.get((name, True, False), -1), plain.get((below, False, False), -1))
+        if is_folder:
+            last = max(last, plain.get((name, True, True), -1), plain.get((below, False, True), -1))
+        for place, regex, by_name, only_folders in self.wild:
+            if place < last:
+                break
+            if (is_folder or not only_folders) and regex.fullmatch(name if by_name else below):
+                return self.patterns[place].excludes
+        return None if last < 0 else self.patterns[last].excludes
+
+
+class Rules(Struct, frozen=True):
+    """The rules that exclude files of a tree.
+
+    Paths are relative to its top, separated by `/`, with bytes that are not UTF-8 as in PEP 383; they and the patterns
+    are compared in Unicode's normal form C. The last pattern that fits decides. Patterns of inner folders come after
+    those of outer ones, and those of the command line last.
+    """
+
+    levels: tuple[_Level, ...] = ()
+    """In the order of precedence."""
+    given: int = 0
+    """How many levels come from the command line."""
+    notice: Callable[[str, bool], None] | None = None
+    """Called with each path that is examined, and whether it is a folder."""
+    listed: Callable[[str], bool] | None = None
+    """Whether exclude files exclude a path. They count where no other pattern fits."""
+    warn: Callable[[str], None] = lambda text: None
+    """Called with a sentence for each line of a `.capsaignore` that cannot match what it seems to mean."""
+
+    reads_ignore_files: bool = True
+
+    @property
+    def has_patterns(self) -> bool:
+        return bool(self.levels or self.listed)
+
+    def with_listed(self, patterns: Sequence[str], top: str) -> Rules:
+        """Return these rules with the patterns of exclude files, for a tree at the absolute path `top`."""
+        if not patterns:
+            return self
+        compiled = ResticPatterns(patterns)
+        return replace(self, listed=lambda path: compiled.exclude(f"{top.rstrip('/')}/{path}"))
+
+    @classmethod
+    def of(cls, patterns: Sequence[str]) -> Rules:
+        """Parse patterns of the command line; `UsageError` names an invalid one."""
+        return cls((_Level.of(0, map(_parse_given, patterns)),), 1) if patterns else NO_RULES
+
+    def within(self, folder: str, content: bytes, where: str) -> Rules:
+        """Return these rules and those of a folder's `.capsaignore`; the tree's own top is the folder ``""``.
+
+        Malformed patterns match nothing, as in git. `UsageError` names the file by `where` if it is too long or binary.
+        """
+        level = _Level.of(len(_encoded(folder)) + 1 if folder else 0, _parse_file(content, where, self.warn))
+        return replace(self, levels=(*self.levels[: self.given], level, *self.levels[self.given :]))
+
+    def fits(self, path: str, *, is_folder: bool) -> bool:
+        """Whether any pattern fits this path."""
+        encoded = _encoded(path)
+        return any(level.verdict(encoded, is_folder=is_folder) is not None for level in self.levels)
+
+    def exclude(self, path: str, *, is_folder: bool) -> bool:
+        """Whether this path is excluded. It lies in the innermost folder of these rules, and no folder above it is."""
+        if self.notice is not None:
+            self.notice(path, is_folder)
+        encoded = _encoded(path)
+        for level in self.levels:
+            verdict = level.verdict(encoded, is_folder=is_folder)
+            if verdict is not None:
+                return verdict
+        return self.listed is not None and self.listed(path)
+
+
+NO_RULES: Final = Rules()
+
+
+class Exclusions:
+    """The patterns given for some folders, and which of them have matched nothing so far."""
+
+    def __init__(self, patterns: Sequence[str], folders: Sequence[str]) -> None:
+        """Parse patterns for `folders`, as they were typed; `UsageError` if one is invalid."""
+        self._left = dict.fromkeys(patterns)
+        self._patterns = tuple(patterns)
+        self.listed: tuple[str, ...] = ()
+        """The patterns of exclude files."""
+        self.reads_ignore_files = True
+        self.warnings: list[str] = []
+        """The first few sentences about lines that cannot match what they seem to mean."""
+        self._tops = {folder: _tops(folder) for folder in folders} if patterns else {}
+        for folder in self._tops:  # an invalid one is refused before anything is stored
+            self.of(folder)
+
+    @property
+    def idle(self) -> list[str]:
+        """Return the patterns that matched nothing."""
+        return list(self._left)
+
+    def of(self, folder: str) -> Rules:
+        """Return the rules for what lies in one of the folders."""
+        meant = [(given, pattern) for given in self._patterns for pattern in self._within(given, folder)]
+        watched = [(given, Rules.of([pattern])) for given, pattern in meant]
+        rules = Rules.of([pattern for _, pattern in meant]).with_listed(self.listed, str(Path(folder).absolute()))
+        notice = partial(self._notice, watched) if meant else None
+        return replace(rules, notice=notice, warn=self.warn, reads_ignore_files=self.reads_ignore_files)
+
+    def warn(self, sentence: str) -> None:
+        """Add a sentence to the `warnings`, once."""
+        if len(self.warnings) < _WARNINGS_MAX and sentence not in self.warnings:
+            self.warnings.append(sentence)
+
+    def patterns_of(self, folder: str) -> list[str]:
+        """Return the patterns for one of the folders as gitignore(5) has them, with paths made relative to it."""
+        return [pattern for given in self._patterns for pattern in self._within(given, folder)]
+
+    def as_meant(self, folder: str) -> list[str]:
+        """Return the patterns so that they mean the same for a folder from any other place: paths begin at it."""
+        return [
+            pattern
+            for given in self._patterns
+            for pattern in (self._within(given, folder) if _is_relative(given, folder) else (given,))
+        ]
+
+    def _notice(self, watched: Sequence[tuple[str, Rules]], path: str, is_folder: bool) -> None:
+        if self._left:
+            for given, rules in watched:
+                if given in self._left and rules.fits(path, is_folder=is_folder):
+                    del self._left[given]
+
+    def _within(self, given: str, folder: str) -> Iterator[str]:
+        """Yield the patterns that one stands for in a folder: a path becomes relative to the folder it leads into."""
+        sign, path = (_NOT, given[1:]) if given.startswith(_NOT) else ("", given)
+        path = os.path.expanduser(path) if path.startswith("~/") else path  # noqa: PTH111 - the rest is a pattern
+        if not path.startswith((_HERE, "../", os.sep)) and not _goes_on(folder, path):
+            yield from (sign + one for one in _readings(folder, path))
+            return
+        places = _places(path)
+        below = {top: _below(tops, places) for top, tops in self._tops.items()}
+        if rest := below[folder]:
+            yield f"{sign}/{_escape_existing(folder, rest)}{os.sep if path.endswith(os.sep) else ''}"
+        elif path.startswith(_HERE) and not any(rest is not None for rest in below.values()):
+            yield f"{sign}/{_escape_existing(folder, path.removeprefix(_HERE))}"  # so `./` means the stored folder
+        if path.startswith(os.sep):  # in gitignore(5) it begins at that folder
+            yield from (sign + one for one in _readings(folder, path))
+
+
+def _is_relative(given: str, folder: str) -> bool:
+    path = given.removeprefix(_NOT)
+    return path.startswith((_HERE, "../")) or _goes_on(folder, path)
+
+
+def _readings(folder: str, pattern: str) -> list[str]:
+    """Return what a pattern with brackets or a question mark stands for: a name that is in the folder wins.
+
+    Else it also stands for that name further down. Stars alone always make a pattern: a file called `*.key` must not
+    let all keys be stored.
+    """
+    if "[" not in pattern and "?" not in pattern:
+        return [pattern]
+    if (named := _escape_existing(folder, pattern)) != pattern:
+        return [named]
+    return [pattern, _escape(pattern)]
+
+
+def _escape_existing(folder: str, pattern: str) -> str:
+    """Return a pattern in which the first parts, as far as they exist in a folder, mean only themselves."""
+    parts = pattern.split(os.sep)  # noqa: PTH206 - slashes at either end have a meaning
+    there = 0
+    while there < len(parts) and os.path.lexists(Path(folder, *parts[: there + 1])):
+        there += 1
+    return os.sep.join([*map(_escape, parts[:there]), *parts[there:]])  # noqa: PTH118
+
+
+def _escape(name: str) -> str:
+    return _SPECIAL.sub(r"\\\g<0>", name)
+
+
+def _goes_on(folder: str, path: str) -> bool:
+    """Whether a path begins with the folder as it was typed, and cannot mean anything inside it."""
+    first = path.partition(os.sep)[0]
+    return path.startswith(os.path.normpath(folder) + os.sep) and not (Path(folder) / first).exists()
+
+
+def _below(tops: Collection[str], places: Collection[str]) -> str | None:
+    """Return where a path leads in a folder, empty for the folder itself; None if it leads elsewhere."""
+    return next((place[len(top) :] for place in places for top in tops if f"{place}/".startswith(top)), None)
+
+
+def _tops(folder: str) -> frozenset[str]:
+    """Return a folder's absolute path with a final slash, as typed and with all links followed."""
+    paths = (Path(os.path.abspath(folder)), Path(folder).resolve())  # noqa: PTH100 - '..' is to go
+    return frozenset(f"{str(path).rstrip(os.sep)}/" for path in paths)
+
+
+def _places(path: str) -> frozenset[str]:
+    """Return an absolute path, as typed and with the links on its way followed."""
+    typed = Path(os.path.abspath(path))  # noqa: PTH100 - '..' is to go
+    return frozenset((str(typed), str(typed.parent.resolve() / typed.name)))
+
+
+def _encoded(text: str) -> bytes:
+    return unicodedata.normalize("NFC", text).encode("utf-8", "surrogateescape")
+
+
+def _parse_given(pattern: str) -> IgnorePattern | None:
+    try:
+        return parse_line(_encoded(re.sub("/+$", "/", pattern)))  # as from `"$folder/"`
+    except (MalformedPatternError, UnicodeError):
+        hint = "Write it as gitignore(5) describes, or remove it."
+        raise UsageError(f"--exclude {pattern!r} is not a valid pattern.", hint) from None
+
+
+def decode_patterns(content: bytes, where: str) -> str:
+    """Return the text of a file. Git ends a line at a zero byte: `*.log` in UTF-16 would be `*`, and exclude all."""
+    if len(content) > IGNORE_SIZE_MAX:
+        raise UsageError(f"{where} has more than {IGNORE_SIZE_MAX} bytes.", "Write fewer, broader patterns.")
+    is_marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE))
+    if not is_marked and b"\0" not in content:
+        return content.removeprefix(codecs.BOM_UTF8).decode("utf-8", "surrogateescape")
+    text = decode_text(content, where)
+    if not is_marked and text.count("\n") != content.count(b"\n"):  # as after PowerShell's `>>`
+        raise UsageError(f"{where} is partly in UTF-16.", "Write it anew, as plain text in UTF-8.")
+    return text
+
+
+def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iterator[IgnorePattern | None]:
+    encoded, folder = _encoded(decode_patterns(content, where)), Path(where).parent.absolute()
+    for ended in encoded.split(b"\n") if b"\n" in encoded else _LONE_CR.split(encoded):
+        line = ended.removesuffix(b"\r")
+        text = line.decode(errors="replace")
+        try:
+            pattern = parse_line(line)
+        except MalformedPatternError:
+            warn(f"{where}: {text!r} is not a valid pattern, and matches nothing.")
+            continue
+        if pattern is not None and (reason := _why_futile(text.removeprefix(_NOT), folder)):
+            warn(f"{where}: {text!r} matches nothing: {reason}.")
+        yield pattern
+
+
+def _why_futile(line: str, folder: Path) -> str:
+    """Say why a line in a folder's `.capsaignore` cannot match what it seems to mean; nothing if it can."""
+    top = "/".join(folder.parts[1:3])  # such as home/ann
+    is_absolute = bool(top) and line.startswith(f"/{top}/") and not os.path.lexists(folder / top)
+    if is_absolute or line.startswith(("~/", "$HOME", "${")):
+        return "paths begin at this folder, and nothing is expanded. 'backup --exclude-file' reads restic's patterns"
+    if not {"", ".", ".."}.isdisjoint(line.removeprefix("/").removesuffix("/").split("/")):
+        return "a pattern cannot have ., .. or // in it"
+    if re.search(r"\s# ", line):
+        return "a comment needs a line of its own"
+    return "folders are separated by /, not by a backslash" if re.search(r"\w\\\w", line) else ""

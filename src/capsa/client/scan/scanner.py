@@ -1,0 +1,155 @@
+"""Find the files that changed since the last backup, by their statuses alone. Synchronous.
+
+A scan costs one `stat` for each file. It reduces the status to a *stamp*, and compares the stamps of each folder with
+the *row* that the last scan left for it. A file with the same stamp is not looked at again, unless it is *doubtful*:
+the last backup could not store it properly, or the catalog has changed under its key.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections import defaultdict
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
+from functools import lru_cache
+from typing import Final, TypeAlias
+
+from msgspec import msgpack
+
+from capsa.client.scan.sources import Fingerprint
+from capsa.client.scan.walk import ITSELF, Found, Select, Skipped
+from capsa.core.files.long_keys import is_deep, shorten
+from capsa.core.files.names import SEPARATOR
+
+CHANGES_MAX: Final = 30_000
+"""How many changed or doubtful keys are held in memory. Beyond that, a backup compares every file."""
+_SUBFOLDER: Final = 0
+"""In place of the stamp of a subfolder, which has a row of its own."""
+_LONG_KEY: Final = 240
+"""A key with fewer characters has fewer bytes than a deep one, whatever the characters are."""
+
+Rows: TypeAlias = dict[str, bytes]
+"""By the key of each folder, its encoded stamps: its own under `ITSELF`, and those of its entries by their parts."""
+_Stamps: TypeAlias = dict[str, int]
+_DECODER: Final = msgpack.Decoder(_Stamps)
+
+
+class Scan:
+    """One pass over a folder, and how the folder differs from the last pass."""
+
+    def __init__(self, began_ns: int, cached: Rows | None = None, doubtful: Collection[str] = ()) -> None:
+        """Prepare a scan at a time in nanoseconds since 1970. Without `cached` rows, every file is to be compared."""
+        self._began_ns = began_ns
+        self._cached = dict(cached or {})
+        self._doubted = defaultdict[str, set[str]](set)
+        for key in doubtful:
+            folder, _, part = key.rpartition(SEPARATOR)
+            self._doubted[folder].add(part)
+            self._doubted[key].add(ITSELF)
+        self._stamps_in = lru_cache(64)(lambda folder: _decode(self.rows.get(folder)))
+        self.rows: Rows = {}
+        self.is_incremental = cached is not None
+        """Whether the `changes` are complete. If not, the backup must walk the folder and compare every file."""
+        self.changes: list[Found] = []
+        """The new, changed and doubtful files and folders, and all that is skipped or cannot be read."""
+        self.changed_keys = set(doubtful)
+        """The keys of the files and folders among the `changes`, and of those that are gone."""
+        self.doubtful = set[str]()
+        """The keys that the next scan must not take for unchanged."""
+        self.size = 0
+        """The bytes of all files."""
+        self.newest_ns = 0
+        """The time of the latest change."""
+        self.unchanged_files = self.unchanged_size = 0
+
+    def run(self, walk: Callable[[Select], Iterable[Found]]) -> None:
+        """Scan the folder by a walk that yields only what is selected."""
+        for found in walk(self._select):
+            if self.is_incremental:
+                self.changes.append(found)
+                self._note_changed(() if isinstance(found, Skipped) else [found.key])
+        for folder, row in self._cached.items() if self.is_incremental else ():  # the walk did not enter these
+            self._note_changed(_key_of(folder, part) for part in _decode(row))
+        self._cached = {}
+
+    def compare_all(self) -> None:
+        """Take no file for unchanged."""
+        self.is_incremental, self.changes, self.changed_keys = False, [], set()
+        self.unchanged_files = self.unchanged_size = 0
+
+    def doubt(self, key: str) -> None:
+        """Have the next backup compare a file or folder, whatever its status is."""
+        if len(self.doubtful) <= CHANGES_MAX:
+            self.doubtful.add(key)
+
+    def has(self, key: str) -> bool:
+        """Whether the scan found a file or folder."""
+        folder, _, part = key.rpartition(SEPARATOR)
+        return key in self.rows or self._stamps_in(folder).get(part, _SUBFOLDER) != _SUBFOLDER
+
+    def has_entries(self, key: str) -> bool:
+        """Whether the scan found a folder that is not empty."""
+        return key in self.rows and len(self._stamps_in(key)) > 1
+
+    def is_unchanged(self, key: str) -> bool:
+        """Whether a file or folder is as the catalog had it when the scan began."""
+        return self.is_incremental and key not in self.changed_keys and self.has(key)
+
+    def keys_to_compare(self) -> Iterator[str]:
+        """Yield the keys of all that was found, except what is unchanged."""
+        if self.is_incremental:
+            yield from filter(self.has, self.changed_keys)
+            return
+        for folder, row in self.rows.items():
+            yield from (_key_of(folder, part) for part, stamp in _decode(row).items() if stamp != _SUBFOLDER)
+
+    def _select(self, folder: str, status: os.stat_result, entries: Mapping[str, os.stat_result]) -> Container[str]:
+        """Make the row of a folder, and return the parts of those of its files that must be compared."""
+        statuses = {part: one for part, one in entries.items() if not stat.S_ISDIR(one.st_mode)} | {ITSELF: status}
+        stamps = dict.fromkeys(entries, _SUBFOLDER) | {part: _stamp(one) for part, one in statuses.items()}
+        before, self.rows[folder] = _decode(self._cached.pop(folder, None)), msgpack.encode(stamps)
+        selected = self._doubted.pop(folder, set()) & statuses.keys()
+        if stamps != before:
+            selected.update(part for part in statuses if stamps[part] != before.get(part))
+            if stamps.keys() != before.keys():  # it may have become empty, or ceased to be
+                selected.add(ITSELF)
+                self._note_changed(_key_of(folder, part) for part in before.keys() - stamps.keys())
+        if len(folder) + max(map(len, statuses)) >= _LONG_KEY:  # rows do not have shortened keys
+            selected.update(part for part in statuses if is_deep(f"{folder}{SEPARATOR}{part}"))
+        for part in selected:
+            self._note_time(folder, part, Fingerprint.of(statuses[part]))
+        self._count({part: one for part, one in statuses.items() if part != ITSELF or not entries}, selected)
+        return selected if self.is_incremental else ()
+
+    def _note_changed(self, keys: Iterable[str]) -> None:
+        if self.is_incremental:
+            self.changed_keys.update(keys)
+            if max(len(self.changed_keys), len(self.changes)) > CHANGES_MAX:
+                self.compare_all()
+
+    def _note_time(self, folder: str, part: str, fingerprint: Fingerprint) -> None:
+        self.newest_ns = max(self.newest_ns, fingerprint.mtime_ns, fingerprint.ctime_ns)
+        if fingerprint.is_racy(self._began_ns):
+            self.doubt(_key_of(folder, part))
+
+    def _count(self, files: Mapping[str, os.stat_result], selected: set[str]) -> None:
+        """Add up the files of a folder; an empty folder counts as a file."""
+        sizes = {part: one.st_size for part, one in files.items() if stat.S_ISREG(one.st_mode)}
+        self.size += sum(sizes.values())
+        if self.is_incremental:
+            self.unchanged_files += len(files) - len(selected & files.keys())
+            self.unchanged_size += sum(sizes.values()) - sum(sizes.get(part, 0) for part in selected)
+
+
+def _stamp(status: os.stat_result) -> int:
+    """Return 64 bits that differ after any change. The change time stands for owners and extended attributes."""
+    fields = status.st_mode, status.st_size, status.st_ino, status.st_dev, status.st_mtime_ns, status.st_ctime_ns
+    return hash(fields) | 1
+
+
+def _decode(row: bytes | None) -> _Stamps:
+    return _DECODER.decode(row) if row else {}
+
+
+def _key_of(folder: str, part: str) -> str:
+    return shorten(folder if part == ITSELF else f"{folder}{SEPARATOR}{part}")

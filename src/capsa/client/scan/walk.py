@@ -1,0 +1,402 @@
+"""Walk through a folder, and list the files to put. Synchronous and lazy.
+
+Symbolic links are stored, never followed. A file that cannot be stored is reported, and does not stop the rest.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.files.disk_paths import name_of, open_unnoticed, part_of, status_of
+from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
+from capsa.client.scan.jobs import Job, Stored, check_put_key
+from capsa.client.scan.mounts import CACHE_TAG, NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
+from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, SpecialSource
+from capsa.core.files.attributes import SPECIAL_KINDS, with_name
+from capsa.core.files.filenames import plain, spell_exactly
+from capsa.core.files.long_keys import anchor_of, is_deep, shorten
+from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, folders_of, last_part
+from capsa.core.files.pages import NAME_SIZE_MAX
+from capsa.core.files.restore_paths import PART_SUFFIX, UNFINISHED
+from capsa.errors import CapsaError, UsageError, from_os_error
+
+_SURELY_SHORT: Final = 256
+"""Characters of a path that every system takes."""
+_LISTING: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+_READING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC
+
+
+class Skipped(Struct, frozen=True):
+    """Something in the tree that is not stored, which is no failure.
+
+    `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
+    `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`; a `large` file; or the content of a folder that
+    is a `cache`, or `tagged` otherwise.
+    """
+
+    key: str
+    what: str
+
+
+Found: TypeAlias = Job | Skipped | Stored
+"""A file to put, something that is skipped, or something that cannot be put (with its error)."""
+Select: TypeAlias = Callable[[str, os.stat_result, Mapping[str, os.stat_result]], Container[str]]
+"""Is given a folder's key, its status, and those of its entries by their parts of keys; returns the parts to yield."""
+ITSELF: Final = ""
+"""The part that selects the folder itself."""
+
+
+def select_all(folder: str, status: os.stat_result, entries: Mapping[str, os.stat_result]) -> Container[str]:
+    return {ITSELF, *entries}
+
+
+class _DirEntry(NamedTuple):
+    order: str
+    """Its part of the key; with a final slash for a folder, as in its files' keys."""
+    name: str
+    """The name on the disk."""
+    status: os.stat_result
+
+    @classmethod
+    def of(cls, part: str, name: str, status: os.stat_result) -> _DirEntry:
+        return cls(part + SEPARATOR if stat.S_ISDIR(status.st_mode) else part, name, status)
+
+
+class _Folder(Struct):
+    """A folder that is being walked; `key` is empty if its files' keys have no prefix."""
+
+    path: str
+    key: str
+    rules: Rules
+    place: FolderPlace
+    rest: Iterator[_DirEntry]
+
+    def path_of(self, name: str) -> str:
+        return f"{self.path}{name}" if self.path.endswith(os.sep) else f"{self.path}{os.sep}{name}"
+
+    def key_of(self, name: str) -> str:
+        return f"{self.key}{SEPARATOR}{name}" if self.key else name
+
+
+def folder_id(path: Path) -> FolderId | None:
+    """Return what identifies a folder whatever its path is; None if there is none."""
+    found = status_of(path)
+    return None if found is None else (found.st_dev, found.st_ino)
+
+
+class ListedFolders:
+    """The folders that walks have listed. A further walk enters only those that have changed since, and new ones."""
+
+    def __init__(self) -> None:
+        self._stamps: dict[str, tuple[int, int] | None] = {}
+        self._unchanged = set[str]()
+
+    def note(self, path: str, status: os.stat_result) -> None:
+        """Note the status that a folder had before it was listed."""
+        self._stamps[path] = status.st_ino, status.st_ctime_ns
+
+    def find_changes(self) -> bool:
+        """Prepare a further walk; return whether a name came or went in any folder."""
+        self._unchanged, has_changed = set(self._stamps), False
+        for path, stamp in self._stamps.items():
+            status = status_of(path)
+            if (now := status and (status.st_ino, status.st_ctime_ns)) != stamp:
+                self._stamps[path], has_changed = now, True
+                self._unchanged.difference_update((path, *folders_of(path)))
+        return has_changed
+
+    def is_unchanged(self, path: str) -> bool:
+        """Whether `find_changes` found none in a folder or below it."""
+        return path in self._unchanged
+
+
+def walk(
+    folder: str,
+    prefix: str,
+    rules: Rules = NO_RULES,
+    *,
+    borders: Borders = NO_BORDERS,
+    listed: ListedFolders | None = None,
+    on_enter: Callable[[str], None] = lambda path: None,
+    select: Select = select_all,
+) -> Iterator[Found]:
+    """Yield everything in a folder, under keys that begin with `prefix` (empty: with nothing), folder by folder.
+
+    Jobs come in the order of their keys, except that an empty folder comes where its files would. `folder` itself may
+    be a link. Each folder has a job, too, for its time and permissions, unless its key would be empty. A folder with
+    only excluded or skipped files is stored as an empty one. A `.capsaignore` that cannot be read is reported, and
+    nothing of its folder is stored, since that may include what should be excluded. Folders outside the `borders` are
+    skipped. Holds one listing for each level of the tree. `on_enter` gets the path of each folder before it is listed.
+    All folders are entered, whatever is selected.
+    """
+    start = len(prefix) + 1 if prefix else 0
+    return _Walk(borders, Mounts(folder), start, listed, on_enter, select).run(folder, prefix, rules)
+
+
+class _Walk:
+    def __init__(
+        self,
+        borders: Borders,
+        mounts: Mounts,
+        start: int,
+        listed: ListedFolders | None,
+        on_enter: Callable[[str], None],
+        select: Select,
+    ) -> None:
+        """Begin a walk; `start` is where in a key the path within the tree begins."""
+        self._borders = borders
+        self._mounts = mounts
+        self._start = start
+        self._known = listed
+        self._on_enter = on_enter
+        self._select = select
+        self._attributes = AttributeReader()
+        self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
+
+    def run(self, path: str, key: str, rules: Rules) -> Iterator[Found]:
+        yield from self._enter(path, key, rules, None)
+        while self._open:
+            here = self._open[-1]
+            entry = next(here.rest, None)
+            if entry is None:
+                self._open.pop()
+                continue
+            part = entry.order.removesuffix(SEPARATOR)
+            key = here.key_of(part)
+            if (error := _fault(key, entry.name, self._start)) is not None:
+                yield Stored(key, error=error)
+            elif stat.S_ISDIR(entry.status.st_mode):
+                path = here.path_of(entry.name)
+                if self._known and self._known.is_unchanged(path):
+                    continue
+                place = self._mounts.place(here.place, part, path, entry.status.st_dev)
+                yield from self._enter(path, key, here.rules, place, here.place.text_of(part))
+            else:
+                yield _job(here.path_of(entry.name), key, entry.status, self._attributes, here.place.text_of(part))
+
+    def _enter(
+        self, path: str, key: str, rules: Rules, place: FolderPlace | None, found_at: str = ""
+    ) -> Iterator[Found]:
+        """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top."""
+        here, is_top = _Folder(path, key, rules, place or self._mounts.top, iter(())), place is None
+        reported: list[Skipped | Stored] = []
+        self._on_enter(path)
+        try:
+            status, by_name = self._listed(here, reported, follow=is_top)
+        except CapsaError as error:
+            yield Stored(key or shown(path), error=error)
+            return
+        yield from reported
+        names = {} if _are_plain(by_name) else by_part(by_name)
+        entries = {part: by_name[name] for part, name in names.items()} if names else by_name
+        selected = self._select(key, status, entries)
+        if wanted := [part for part, one in entries.items() if part in selected or stat.S_ISDIR(one.st_mode)]:
+            here.rest = iter(sorted(_DirEntry.of(part, names.get(part, part), entries[part]) for part in wanted))
+            self._open.append(here)
+        has_unread = any(isinstance(line, Stored) for line in reported)
+        if ITSELF not in selected and not has_unread:
+            return
+        fingerprint, attributes = self._attributes.read(here.path_of(".") if is_top else path, status)
+        if fingerprint.mode == UNFINISHED and not self._borders.specials:  # left by an interrupted `get -r`
+            yield from [Skipped(key, "part")] if key and not entries else []
+        elif key and (entries or self._borders.specials or not has_unread):
+            opener, is_metadata = partial(FolderSource, Path(path)), bool(entries or has_unread) and not is_deep(key)
+            yield named_exactly(Job(key, opener, 0, True, fingerprint, is_metadata, found_at, attributes, path, True))
+
+    def _listed(
+        self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool
+    ) -> tuple[os.stat_result, dict[str, os.stat_result]]:
+        """Return the status of a folder, and those of its entries to store; `CapsaError` if it cannot be listed."""
+        with open_folder(here.path, here.rules, plain(here.key[self._start :]), follow=follow) as listing:
+            entries, here.rules, status = listing
+            if self._known:
+                self._known.note(here.path, status)
+            if not follow and (tag := find_tag(here.path, entries, self._borders.tags)):
+                reported.append(Skipped(here.key, tag.reason))
+                entries, here.rules = {tag.name: entries[tag.name]}, NO_RULES
+            if here.rules.has_patterns:
+                entries = {name: entry for name, entry in entries.items() if not self._is_excluded(here, entry)}
+            return status, self._statuses(here, entries, reported)
+
+    def _is_excluded(self, here: _Folder, entry: os.DirEntry[str]) -> bool:
+        within = plain(here.key_of(part_of(entry.name))[self._start :])
+        is_needed = self._borders.specials and entry.name == IGNORE_FILE  # by a restore, to spare what it excludes
+        return here.rules.exclude(within, is_folder=entry.is_dir(follow_symlinks=False)) and not is_needed
+
+    def _statuses(
+        self, here: _Folder, entries: Mapping[str, os.DirEntry[str]], reported: list[Skipped | Stored]
+    ) -> dict[str, os.stat_result]:
+        """Return the statuses of those entries that can be read and are not skipped, by their names."""
+        statuses, short = {}, _SURELY_SHORT - len(here.path_of(""))
+        for name, entry in entries.items():
+            try:
+                status = entry.stat(follow_symlinks=False)
+                if len(name) >= short:
+                    os.lstat(here.path_of(name))  # raises if the system takes no path of this length
+            except FileNotFoundError:
+                continue  # removed meanwhile
+            except OSError as error:
+                hint = "Rename it, or exclude it." if error.errno == errno.ENAMETOOLONG else ""
+                failure = from_os_error(error, f"{shown(here.path_of(name))} cannot be read", hint)
+                reported.append(Stored(here.key_of(part_of(name)), error=failure))
+                continue
+            if (what := reason_to_skip(name, status, self._borders)) is not None:
+                reported.append(Skipped(here.key_of(part_of(name)), what))
+            else:
+                statuses[name] = status
+        return statuses
+
+
+def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str | None:
+    """Return why something is skipped; None if it is not."""
+    if name.startswith(".") and name.endswith(PART_SUFFIX):
+        return "part"
+    if stat.S_ISDIR(status.st_mode):
+        return borders.reason(status)
+    if borders.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > borders.size_max:
+        return "large"
+    return None if borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
+
+
+class FoundTag(NamedTuple):
+    name: str
+    reason: str
+    """Why the rest of its folder is `Skipped`."""
+
+
+def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTag | None:
+    """Return the first of the `Borders.tags` that a folder with these entries has."""
+    for tag in tags:
+        name, _, header = tag.partition(":")
+        if name in names and (not header or _begins_with(Path(folder, name), os.fsencode(header))):
+            return FoundTag(name, "cache" if tag == CACHE_TAG else "tagged")
+    return None
+
+
+def _begins_with(path: Path, header: bytes) -> bool:
+    try:
+        if not stat.S_ISREG(path.lstat().st_mode):
+            return False
+        with os.fdopen(open_unnoticed(path, _READING), "rb", buffering=0) as file:
+            return file.read(len(header)) == header
+    except OSError:
+        return False
+
+
+def shown(text: str) -> str:
+    """Return a file name as printable text, with bytes that are not UTF-8 as in `\\xff`."""
+    return os.fsencode(text).decode("utf-8", "backslashreplace")
+
+
+def by_part(names: Iterable[str]) -> dict[str, str]:
+    """Return the names of a folder by their parts of keys.
+
+    Of names that differ only in their Unicode normal form, the one in form C, else the first, has the plain part; the
+    others are spelled exactly.
+    """
+    found: dict[str, str] = {}
+    for name in names:
+        part = part_of(name)
+        if part in found:
+            found[part], other = sorted((found[part], name), key=lambda each: (each != name_of(part), each))
+            found[spell_exactly(os.fsencode(other))] = other
+        else:
+            found[part] = name
+    return found
+
+
+def _are_plain(names: Iterable[str]) -> bool:
+    """Whether each name is its own part of a key, as in most folders."""
+    joined = "".join(names)
+    return joined.isascii() and joined.isprintable()
+
+
+def job_at(path: str, key: str, reader: AttributeReader) -> Job:
+    """Return the job for what is at a path, as a walk would find it, but for a folder's content; raises `OSError`."""
+    status = os.lstat(path)
+    if stat.S_ISDIR(status.st_mode):
+        attributes = reader.read(path, status)[1]
+        return named_exactly(Job(key, partial(FolderSource, Path(path)), 0, attributes=attributes, path=path))
+    return _job(path, key, status, reader)
+
+
+def named_exactly(job: Job) -> Job:
+    """Return a job with a key that a catalog takes, and with its exact name if that key does not have it."""
+    key = job.key
+    if job.path.isascii() and key.isascii() and len(key) <= KEY_SIZE_MAX:  # as nearly all are
+        return job
+    names = Path(job.path).parts or ("",)
+    if (short := shorten(key)) != key:
+        name = SEPARATOR.join(names[-1 - key.count(SEPARATOR, len(anchor_of(key))) :])
+    elif part_of(name := names[-1]) != last_part(key) or name == name_of(last_part(key)):
+        return job
+    return replace(job, key=short, attributes=with_name(job.attributes, os.fsencode(name)))
+
+
+def _job(path: str, key: str, status: os.stat_result, reader: AttributeReader, place: str = "") -> Job:
+    fingerprint, attributes = reader.read(path, status)
+    if stat.S_ISLNK(status.st_mode):
+        job = Job(key, partial(LinkSource, Path(path)), size=0, place=place, attributes=attributes, path=path)
+    else:
+        is_regular = stat.S_ISREG(status.st_mode)
+        opener = partial(FileSource, path, follow=False) if is_regular else partial(SpecialSource, fingerprint)
+        job = Job(key, opener, fingerprint.size, fingerprint=fingerprint, place=place, attributes=attributes, path=path)
+    return named_exactly(job)
+
+
+def _fault(key: str, name: str, start: int) -> UsageError | None:
+    """Return why something cannot be stored under this key; None if it can. Most keys are plain, and checked fast."""
+    if key.isascii() and key.isprintable() and len(key) <= KEY_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
+        return None
+    try:
+        check_put_key(shorten(key) if len(anchor_of(key)) >= start else key)  # an anchor must lie in the tree
+    except UsageError as error:
+        return UsageError(error.message, "Rename it, or exclude it.")
+    return None
+
+
+@contextmanager
+def open_folder(
+    path: str, rules: Rules, within: str, *, follow: bool
+) -> Iterator[tuple[Mapping[str, os.DirEntry[str]], Rules, os.stat_result]]:
+    """Give a folder's entries, the rules with those of its `.capsaignore`, and its status.
+
+    `within` is where it lies in the tree. Raises `CapsaError` if it, or that file, cannot be read.
+    """
+    try:
+        descriptor = open_unnoticed(path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
+        try:
+            status = os.fstat(descriptor)
+            with os.scandir(descriptor) as found:
+                entries = {entry.name: entry for entry in found}
+            ignore = entries.get(IGNORE_FILE) if rules.reads_ignore_files else None
+            if ignore is not None and not ignore.is_dir(follow_symlinks=False):
+                rules = _rules_within(rules, descriptor, path, within)
+            yield entries, rules, status
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        raise from_os_error(error, f"{shown(path)} cannot be listed") from error
+
+
+def _rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules:
+    where = shown(f"{path.rstrip(os.sep)}{os.sep}{IGNORE_FILE}")
+    try:
+        with os.fdopen(open_unnoticed(IGNORE_FILE, _READING, dir_fd=descriptor), "rb") as file:
+            if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+                raise UsageError(f"{where} is not a file.", "Rename it: only a list of patterns may have this name.")
+            content = file.read(IGNORE_SIZE_MAX + 1)
+    except OSError as error:
+        raise from_os_error(error, f"{where} cannot be read") from error
+    return rules.within(within, content, where)

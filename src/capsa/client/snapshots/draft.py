@@ -1,0 +1,181 @@
+"""Write the listing of one snapshot: patch the one before it, and claim the versions that are new in it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.claim.again import Claimer, ClaimRequest
+from capsa.client.commit.recorder import Recorder
+from capsa.client.copies.replication import find_irreplaceable
+from capsa.client.listings.patch import (
+    ListingPatch,
+    Shown,
+    Versions,
+    current_in,
+    new_claim_in,
+)
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import Identity, identity_of
+from capsa.core.catalog.notes import attributes_of, describe
+from capsa.core.catalog.pages import Child, PageRef, Place
+from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.claims import counted_claims
+from capsa.core.ids import ClaimId
+from capsa.core.snapshots.listing import UNCLAIMED, LeafEnds, ListingWriter, versions_on
+from capsa.core.snapshots.record import (
+    SHARED,
+    InheritedRecord,
+    SnapshotRecord,
+    SnapshotState,
+)
+from capsa.errors import UnreachableError
+
+_CLAIMED_TOGETHER: Final = 1024
+_WAITING_MAX: Final = 8192
+
+
+class Revision(Struct, frozen=True):
+    """How a snapshot that is written again differs from what it was."""
+
+    without: Sequence[KeyRange] = ()
+    """The keys that are left out."""
+    moved: Mapping[Identity, VersionEntry] | None = None
+    """The versions in other packs that take the places of old entries. With these, the snapshot keeps its id."""
+
+    def apply(self, entries: Iterable[VersionEntry]) -> list[VersionEntry]:
+        """Return what a snapshot shows in place of some entries."""
+        return [self._followed(one) for one in entries if not any(one.key in keys for keys in self.without)]
+
+    def _followed(self, entry: VersionEntry) -> VersionEntry:
+        """Return a version where it is stored now, with the attributes that the snapshot has for it."""
+        moved = self.moved.get(identity_of(entry)) if self.moved else None
+        return entry if moved is None else describe(moved, attributes_of(entry))
+
+
+UNREVISED: Final = Revision()
+
+
+class SnapshotDraft(ListingPatch):
+    """A listing whose versions have claims of their own. They are written only once these are signed."""
+
+    _reads_replaced_leaves = True
+
+    def __init__(
+        self,
+        recorder: Recorder,
+        claimer: Claimer,
+        contents: Contents,
+        record: SnapshotRecord,
+        base: SnapshotRecord | None,
+        known: Mapping[bytes, PageRef],
+        revision: Revision,
+        *,
+        compact: bool,
+    ) -> None:
+        """Begin with the `known` pages of the snapshot before it, its `base`."""
+        self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
+        writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=compact)
+        super().__init__(recorder, contents, writer)
+        self._claimer = claimer
+        self._record = record
+        self._revision = revision
+        self._has_unclaimed = base is not None and base.lacking > 0
+        self._ends = LeafEnds(compact=compact)
+        self._waiting: list[VersionEntry | Child] = []
+        """What is written once the requests are claimed."""
+        self._requests: list[ClaimRequest] = []
+        self._files, self._size, self._lacking = (base.files, base.size, base.lacking) if base else (0, 0, 0)
+
+    async def write(self, leaves: Sequence[Place], changed: KeyRanges | None, shown: Shown) -> SnapshotRecord:
+        """Patch the leaves of the base with what is `shown` of the contents; return the whole snapshot's record."""
+
+        async def current(keys: KeyRange) -> Versions:
+            async for found in current_in(self._contents, self._record.prefix, keys, shown):
+                entries = found if self._revision is UNREVISED else self._revision.apply(found)
+                yield [describe(entry, b"") for entry in entries] if self._record.name == SHARED else entries
+
+        root = await self.apply(leaves, changed, current)
+        whole = replace(self._record, state=SnapshotState.WHOLE, listing=root)
+        return replace(whole, files=self._files, size=self._size, lacking=self._lacking)
+
+    @property
+    def _is_at_cut(self) -> bool:
+        return self._ends.reached
+
+    async def _to_replace(self, leaf: Place | None, span: KeyRange, changed: KeyRanges) -> list[KeyRange]:
+        """Replace all of a leaf that has a version which could not be claimed."""
+        before = await self._contents.drive(versions_on(leaf)) if leaf and self._has_unclaimed else ()
+        return [span] if leaf is None or any(entry.claim == UNCLAIMED for entry in before) else changed.inside(span)
+
+    async def _take_over(self, leaf: Child) -> None:
+        await self._wait(leaf)
+
+    async def _rewrite(self, leaf: Place | None, before: Sequence[VersionEntry], versions: Versions) -> None:
+        # With the root: after a rewrite of packs, one dot may stand for two places.
+        claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
+        self._count(before, -1)
+        async for entries in versions:
+            self._count(entries, 1)
+            is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
+            is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
+            if leaf is not None and self._ends.reached and is_same:
+                await self._wait(leaf.child)  # a leaf has few, so these are all
+                return
+            for entry in entries:
+                if (claim := claims.get((entry.dot, entry.root))) is None:
+                    self._requests.append(ClaimRequest(entry, claim := self._new_claim()))
+                self._ends.add(entry.key)
+                await self._wait(entry if entry.claim == claim else replace(entry, claim=claim))
+
+    def _count(self, entries: Sequence[VersionEntry], sign: int) -> None:
+        sizes = [entry.size for entry in entries if not entry.is_folder_metadata]
+        self._files += sign * len(sizes)
+        self._size += sign * sum(sizes)
+
+    async def _wait(self, item: VersionEntry | Child) -> None:
+        """Have something written once the requests before it are claimed."""
+        self._waiting.append(item)
+        if len(self._requests) >= _CLAIMED_TOGETHER or len(self._waiting) >= _WAITING_MAX:
+            await self._flush()
+
+    async def _flush(self) -> None:
+        """Claim the versions that wait for it, and write them."""
+        waiting, self._waiting = self._waiting, []
+        requests, self._requests = self._requests, []
+        failed: Collection[ClaimId] = ()
+        if requests:
+            claimed = await self._claimer.claim(requests)
+            self._lacking += claimed.lacking
+            await self._recorder.release(sorted(failed := claimed.failed))
+            is_revised = self._revision.without or self._revision.moved
+            if is_revised and claimed.lacking and await self._keep_less(requests, failed):
+                raise kept_as_it_is()  # the old snapshot would take the claims with it that keep these files now
+        for one in waiting:
+            if isinstance(one, Child):
+                self._writer.take_over(one)
+            else:
+                self._writer.add(replace(one, claim=UNCLAIMED) if one.claim in failed else one)
+        await self._store_pages()
+
+    async def _keep_less(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
+        """Whether any new claim failed or, of a moved or inherited snapshot, may have fewer copies than the old."""
+        link, home = self._recorder.link, self._recorder.owner.device
+        is_inherited = isinstance(self._record, InheritedRecord) and self._record.maker != home
+        checked = (one for one in requests if one.claim in failed or self._revision.moved or is_inherited)
+        pairs = [(one.version.claim, one.claim) for one in checked if one.version.claim != UNCLAIMED]
+        return bool(await find_irreplaceable(link, pairs))
+
+    def _new_claim(self) -> ClaimId:
+        return next(self._counted) if self._counted else new_claim_in(self._recorder, self._record.batch)
+
+
+def kept_as_it_is() -> UnreachableError:
+    return UnreachableError(
+        "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
+        "Run the command again when more nodes answer, or forget the snapshot.",
+    )

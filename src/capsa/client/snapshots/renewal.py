@@ -1,0 +1,201 @@
+"""Give needed data a live claim again, and repair snapshots whose lost content is stored elsewhere.
+
+| what happened | what is done |
+|---|---|
+| a claim was lost with its holders, while its blocks are still there | it is signed again, under the same id |
+| the claim of a version in the catalog was released | the version gets a new claim, in its place in the history |
+| a snapshot names a released claim, or none | the snapshot is rewritten with new claims |
+| a snapshot's version is lost, and the same content is stored | the snapshot is rewritten to show that content |
+
+A release is final, so its claim id cannot be used again. Released blocks are taken back from the bins.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+
+from msgspec.structs import replace
+
+from capsa.client.batches import abatched
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.claim.signer import OpenClaim
+from capsa.client.copies.counts import is_own
+from capsa.client.copies.replication import ask_replication, wait_for_census
+from capsa.client.copies.verification import find_holdings
+from capsa.client.files.blocks import blocks_of, unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.client.needs.count import Grading
+from capsa.client.needs.releases import file_of
+from capsa.client.needs.walk import Need, NeededData
+from capsa.client.puts.file_writer import Files
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.client.snapshots.rewind import find_released
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import Identity, identity_of
+from capsa.core.catalog.notes import read_attributes, with_packing
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.claims import TakeBack, TakenBack
+from capsa.core.copies.grades import Grade
+from capsa.core.copies.holder_status import bits_of
+from capsa.core.files.pages import Kind, Shape
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.differences import content_of
+from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.core.snapshots.record import SHARED
+from capsa.errors import ChangedError, NoSpaceError, NotFoundError
+
+
+class Renewal:
+    """One pass over all needed data. The caller lets only one command of a home change snapshots at a time."""
+
+    def __init__(self, files: Files, snapshots: SnapshotService) -> None:
+        self._files = files
+        self._link = files.recorder.link
+        self._owner = files.recorder.owner
+        self._snapshots = snapshots
+        self._signed = set[ClaimId]()
+        self._renewed = 0
+
+    async def run(self) -> int:
+        """Renew what can be renewed now, and return the number of such claims. The rest is left to a later pass."""
+        await wait_for_census(self._link)
+        needed = await NeededData.open(self._link, await self._files.catalog.contents())
+        released, in_snapshots = list[VersionEntry](), list[Need]()
+        async for graded in Grading(needed).grade(self._learning_releases(needed.everything())):
+            for need, replication in (pair for pair in graded if pair[1].grade >= Grade.UNKNOWN):
+                has_ended = replication.released or need.claim == UNCLAIMED
+                if not has_ended and replication.grade is Grade.UNKNOWN:
+                    continue  # a member that was not asked yet may have it
+                is_uncounted = not replication.claimed or need.device != self._owner.device
+                if not has_ended and is_uncounted and await self._sign_again(need):
+                    continue
+                if need.snapshots:
+                    in_snapshots.append(need)
+                elif has_ended and need.version is not None:
+                    released.append(need.version)
+        for some in batched(released, RESTORED_MAX):
+            with if_possible():
+                await self._reinstate(some)
+        if in_snapshots:
+            await self._rewrite_snapshots(needed, in_snapshots)
+        return self._renewed
+
+    async def _learning_releases(self, needs: AsyncIterator[Need]) -> AsyncIterator[Need]:
+        """Yield needs once the node has asked the members for their releases: a disk image knows of no later one."""
+        async for some in abatched(needs, LIST_MAX):
+            await find_released(self._link, dict.fromkeys(need.claim for need in some))
+            for need in some:
+                yield need
+
+    async def _sign_again(self, need: Need) -> bool:
+        """Sign a lost claim again if all its blocks can be had; return whether it is signed."""
+        link, owner, shape = self._link, self._owner, self._files.shape
+        if need.claim in self._signed:  # snapshots share claims
+            return True
+        if not await is_own(link, need.device, home=owner.device):  # that computer knows better, and renews it itself
+            return False
+        with if_possible():
+            is_wanted_here = need.version is None or need.device == owner.device
+            if need.version is None:
+                await link.fetch(need.block, keep=True)
+            elif is_wanted_here or not (await find_holdings(link, need.version, shape=shape)).least:
+                await _take_back(link, need.version, shape)
+                is_wanted_here = True
+            parts, entry = self._files.recorder.signer.adopting(listed=not need.snapshots), need.entry
+            if isinstance(entry, VersionEntry):
+                claim = OpenClaim(need.claim, entry.copies, 0 if need.snapshots else entry.retain_until)
+                await parts.add_all(claim, blocks_of(entry.cap, link.fetch, shape), elsewhere=not is_wanted_here)
+            else:
+                await parts.add(OpenClaim(need.claim, owner.copies), [(need.block, len(await link.fetch(need.block)))])
+            await parts.finish()
+            self._signed.add(need.claim)
+            self._renewed += 1
+        return need.claim in self._signed
+
+    async def _reinstate(self, versions: Sequence[VersionEntry]) -> None:
+        """Claim released versions again, unless a removal explains the release: its head may have been on its way."""
+        heard = await self._link.ask(HearAll(), HeardAll)
+        contents = await self._files.catalog.contents()
+        if heard.behind or contents.gaps or contents.awaited:
+            return
+        views = await contents.look_up_all(version.key for version in versions)
+        if wanted := [RestoreRequest(one, one.key) for one in reversed(versions) if _is_listed(views[one.key], one)]:
+            stored = await self._files.restorer.reinstate(wanted, only_if=_is_listed)
+            self._renewed += sum(one.error is None for one in stored)
+
+    async def _rewrite_snapshots(self, needed: NeededData, broken: Sequence[Need]) -> None:
+        """Rewrite each series of this computer, or of a revoked one, in which that repairs anything."""
+        devices = dict.fromkeys(one.device for one in needed.snapshots)
+        own = {device for device in devices if await is_own(self._link, device, home=self._owner.device)}
+        writable = bits_of(
+            place for place, one in enumerate(needed.snapshots) if one.device in own and one.name != SHARED
+        )
+        writable &= ~needed.pages.unreadable
+        broken = [need for need in broken if need.snapshots & writable]
+        versions = {identity_of(need.version): need.version for need in broken if need.version}
+        moved = await self._find_sources(needed, versions) if versions else {}
+        series = Counter[tuple[NodeId, str]]()
+        for need in (one for one in broken if one.version is None or identity_of(one.version) in moved):
+            snapshot = needed.select(need.snapshots & writable)[0]
+            series[snapshot.device, snapshot.prefix] += 1
+        for one, claims in series.items():
+            with if_possible():
+                await self._snapshots.follow(moved, [one])
+                self._renewed += claims
+
+    async def _find_sources(
+        self, needed: NeededData, broken: Mapping[Identity, VersionEntry]
+    ) -> dict[Identity, VersionEntry]:
+        """Return what to show in place of broken versions: needed data with the same content, else their own blocks."""
+        wanted, intact = {content_of(one) for one in broken.values()}, dict[object, VersionEntry]()
+        alike = (need async for version, need in needed.versions() if content_of(version) in wanted)
+        async for some in abatched(alike, LIST_MAX):
+            known = await ask_replication(self._link, (need.claim for need in some))
+            for version in (need.version for need in some if need.version and known[need.claim].grade < Grade.UNKNOWN):
+                intact.setdefault((version.key, file_of(version)), version)
+                intact.setdefault(content_of(version), version)
+        found = {name: source for name, version in broken.items() if (source := _stand_in(version, intact))}
+        known = await ask_replication(self._link, (version.claim for version in broken.values()))
+        for name, version in broken.items():
+            if name not in found and not known[version.claim].claimed:
+                with if_possible():
+                    await _take_back(
+                        self._link, replace(version, claim=self._files.recorder.new_claim()), self._files.shape
+                    )
+                    found[name] = version
+        return found
+
+
+def _is_listed(view: KeyView, version: VersionEntry) -> bool:
+    return any(one.claim == version.claim for one in view.readable)
+
+
+def _stand_in(lost: VersionEntry, intact: Mapping[object, VersionEntry]) -> VersionEntry | None:
+    """Return a version that restores exactly as a lost one would have, if one of the `intact` ones allows that."""
+    same = intact.get((lost.key, file_of(lost)))
+    if same is not None and same.media_type == lost.media_type:
+        return replace(same, dot=lost.dot) if lost.kind is Kind.FOLDER else same
+    other = intact.get(content_of(lost))
+    if other is None or read_attributes(lost) is None:  # without attributes, the permissions were on the lost page
+        return None
+    place = replace(lost, root=other.root, root_key=other.root_key, claim=other.claim, blocks=other.blocks)
+    return with_packing(place, other.packing and replace(other.packing, first=b""))
+
+
+@contextmanager
+def if_possible() -> Iterator[None]:
+    """Go on if blocks are out of reach, or do not fit: a later pass tries again."""
+    with unless_unreadable(), suppress(ChangedError, NoSpaceError):
+        yield
+
+
+async def _take_back(link: HomeLink, version: VersionEntry, shape: Shape) -> None:
+    """Fetch all blocks of a version, or raise `NotFoundError`. Holders give no proof of those that nothing claims."""
+    async for block in blocks_of(version.cap, link.fetch, shape):
+        if not (await link.ask(TakeBack(version.claim, (block.block,)), TakenBack)).sizes[0]:
+            raise NotFoundError("A block of this version is lost, or no node that answers has it.")

@@ -1,0 +1,116 @@
+"""Bring back all versions that the catalog had at an earlier time, by the heads that holders kept.
+
+Nothing is removed: versions that came later stay, below those of that time. A repeat does what is still missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable, Sequence
+
+from capsa.client.batches import abatched
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import Owner
+from capsa.client.link import HomeLink
+from capsa.client.puts.file_writer import Files
+from capsa.client.scan.jobs import Progress, Stored
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.heads import Head, open_root
+from capsa.core.catalog.old_heads import by_device
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.catalog import FindOldHeads, FindReleased, ReleasedFound
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX, OldHeads
+from capsa.core.snapshots.moments import show_moment
+from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+
+async def read_past(
+    link: HomeLink, owner: Owner, before: float, nodes: Sequence[NodeId] = ()
+) -> tuple[Contents, list[NodeId]]:
+    """Return the catalog as it was before a Unix time, and the devices whose newest part of it cannot be read.
+
+    Only these `nodes` are believed, if any are given. Raises `NotFoundError` if no node that answers goes back so far.
+    """
+    reply = await link.ask(FindOldHeads(max(0, int(before)), tuple(nodes)), OldHeads)
+    if not reply.heads:
+        raise NotFoundError(
+            "No computer that answers knows what you had stored at that time.",
+            f"The earliest time is {show_moment(reply.first)}."
+            if reply.first
+            else "Have the others switched on. Those with capsa 0.2.0 or older keep nothing for this.",
+        )
+    past, lacking = Contents(link, {}), list[NodeId]()
+    for heads in by_device(Head.parse(signed, owner.network) for signed in reply.heads):
+        for head in heads:
+            if await _fetch_pages(link, owner, head):
+                past.roots[head.device] = open_root(head, owner.keys)
+                break
+            if head is heads[0]:
+                lacking.append(head.device)
+    return past, lacking
+
+
+async def _fetch_pages(link: HomeLink, owner: Owner, head: Head) -> bool:
+    """Have all pages of a head's catalog kept at home; return whether they could be had."""
+    try:
+        async for _, page in Contents(link, {head.device: open_root(head, owner.keys)}).pages():
+            await link.fetch(page.id, keep=True)
+    except LostConnectionError:
+        raise
+    except (FormatError, IntegrityError, NotFoundError, UnreachableError):
+        return False
+    return True
+
+
+async def find_released(link: HomeLink, claims: Iterable[ClaimId]) -> set[ClaimId]:
+    """Return the claims of which any member has a release: a thief can sign one, and leave the catalog as it is."""
+    released = set[ClaimId]()
+    for some in batched(list(claims), LIST_MAX):
+        found = await link.ask(FindReleased(tuple(some), everywhere=True), ReleasedFound)
+        released.update(some[index] for index in found.indexes)
+    return released
+
+
+async def rewind(files: Files, past: Contents, folder: str, progress: Progress) -> AsyncIterator[Stored]:
+    """Restore what a folder, or everything, held in a `past` catalog; yield the outcome of each version that lacked.
+
+    Errors are those of `BinRestorer.restore`.
+    """
+    async for views in abatched((view async for view in past.scan_folder(folder) if view.readable), RESTORED_MAX):
+        today = await _look_up(files, views)
+        there = [one for view in today.values() for one in (*view.versions, *view.metadata)]
+        released = await find_released(files.recorder.link, (one.claim for one in there))
+        kept = {(one.key, one.cap) for one in there if one.claim not in released}
+        gone = [one for view in views for one in reversed(view.readable) if (one.key, one.cap) not in kept]
+        failed, folders = set[str](), {one.cap for view in views for one in view.metadata}
+        for some in batched([RestoreRequest(one, one.key) for one in gone], RESTORED_MAX):
+            for stored in await files.restorer.reinstate(some, progress):
+                if stored.error:
+                    failed.add(stored.key)
+                if stored.cap not in folders:
+                    yield stored
+        today = await _look_up(files, views) if gone else today
+        for on_top in (_current, _metadata):
+            covered = [
+                RestoreRequest(one, one.key)
+                for view in views
+                for one in on_top(view)
+                if one.key not in failed and [now.cap for now in on_top(today[one.key])] != [one.cap]
+            ]
+            for stored in await files.restorer.put_on_top(covered, progress) if covered else ():
+                if stored.cap not in folders:
+                    yield stored
+
+
+async def _look_up(files: Files, views: Sequence[KeyView]) -> dict[str, KeyView]:
+    return await (await files.catalog.contents()).look_up_all(view.key for view in views)
+
+
+def _current(view: KeyView) -> Sequence[VersionEntry]:
+    return () if view.current is None else (view.current,)
+
+
+def _metadata(view: KeyView) -> Sequence[VersionEntry]:
+    return view.metadata[:1]

@@ -1,0 +1,266 @@
+"""Keep what members publish, and hand it on: so it can be read while its owner's computers are off.
+
+Only what the owner signed counts, whichever node brings it. `capsa.core.publications` decides what is kept.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.gossip.values import digest_of
+from capsa.core.lots import Lots
+from capsa.core.members.features import PUBLICATIONS
+from capsa.core.messages import LIST_MAX
+from capsa.core.publications import (
+    KEPT_MAX,
+    ComparePublications,
+    ListPublications,
+    PublicationList,
+    PublicationNames,
+    Publications,
+    Publish,
+    PublishReply,
+    SignedPublication,
+    TradePublications,
+    fitting,
+    newest,
+    sum_of,
+)
+from capsa.errors import CapsaError, DiskError, FormatError, IntegrityError, NoSpaceError, RefusedError
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.gossip.gossiper import FANOUT
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import supports
+from capsa.runtime import concurrently, wait_at_most
+
+_log = logging.getLogger(__name__)
+_KEY: Final = "publication "
+"""Before the digest of a value, in `state.db`."""
+_ROUNDS_MAX: Final = 64
+"""Messages within which another node's values have come: its limit allows for no more."""
+
+
+class PublicationKeeper(Component):
+    """Keeps the newest publications of all members in step with the other nodes'."""
+
+    def __init__(self, context: NodeContext, pool: Pool, members: Members) -> None:
+        super().__init__(context)
+        self._pool = pool
+        self._members = members
+        self._kept: dict[bytes, SignedPublication] = {}
+        self._stored: set[bytes] = set()
+        """Digests of those that are in `self._state.db`."""
+        self._declined: set[bytes] = set()
+        """Digests of values that are not wanted again until something changes."""
+        self._known_statements = -1
+        self._saving = asyncio.Lock()
+        self._changed = asyncio.Event()
+        self._opened: asyncio.Queue[Session] = asyncio.Queue()
+        self._asking: set[Session] = set()
+        """New sessions over which the other node has not told yet what it keeps."""
+        self._heard = asyncio.Event()
+        self._heard.set()
+        self.handlers: Handlers = {ListPublications: self._list, Publish: self._publish}
+
+    async def open(self) -> None:
+        """Recall what was kept; what is not valid any more is left out."""
+        kept = await self._on_disk(self._state.values_under, _KEY)
+        self._stored = {bytes.fromhex(digest) for digest in kept}
+        for signed in kept.values():
+            with suppress(IntegrityError):
+                self._take(signed)
+
+    def opened(self, session: Session) -> None:
+        """Exchange publications over a new session."""
+        if session.peer.admitted and supports(session, PUBLICATIONS):
+            self._asking.add(session)
+            self._heard.clear()
+            self._opened.put_nowait(session)
+
+    async def run(self) -> None:
+        """Exchange publications with new sessions and random ones, and pass on news, until cancelled."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._ask_new(group))
+                group.create_task(self._ask_some())
+                group.create_task(self._pass_on())
+        finally:
+            await self._save_or_warn()  # what came since the last time: no other node may be on at the next start
+
+    # --- what is kept
+
+    def _current(self) -> dict[bytes, SignedPublication]:
+        """Return what is kept, without the values of owners who are no members any more."""
+        if self._known_statements != self._members.changes:
+            self._known_statements = self._members.changes
+            self._declined.clear()
+            gone = [digest for digest, one in self._kept.items() if not self._members.roster.is_member(one.owner)]
+            for digest in gone:
+                del self._kept[digest]
+            if gone:
+                self._changed.set()
+        return self._kept
+
+    def _take(self, signed: bytes) -> bool:
+        """Take in a value if it is news; return whether it was. Raises `FormatError` and `SignatureError`."""
+        value = SignedPublication.parse(signed, self._config.network)
+        current = self._current()
+        if value.digest in current:
+            return False
+        of_owner = [one for one in current.values() if one.owner == value.owner]
+        kept = {one.digest for one in newest([*of_owner, value])}
+        is_full = len(current) >= KEPT_MAX and not of_owner and value.owner != self._config.owner
+        if value.digest not in kept or is_full or not self._members.roster.is_member(value.owner):
+            self._decline(value.digest)
+            return False
+        for one in of_owner:
+            if one.digest not in kept:
+                del current[one.digest]
+        current[value.digest] = value
+        return True
+
+    def _take_all(self, values: Iterable[bytes]) -> None:
+        """Take in what another node sent, but for what a later version wrote; `SignatureError` if one is forged."""
+        for signed in values:
+            try:
+                news = self._take(signed)
+            except FormatError:
+                self._decline(digest_of(signed))
+            else:
+                if news:
+                    self._changed.set()
+
+    def _decline(self, digest: bytes) -> None:
+        if len(self._declined) >= KEPT_MAX:
+            self._declined.clear()
+        self._declined.add(digest)
+
+    async def _save(self) -> None:
+        """Make what is kept durable; raises `NoSpaceError` or `DiskError`."""
+        async with self._saving:
+            current = dict(self._current())
+            new = {_KEY + digest.hex(): one.signed for digest, one in current.items() if digest not in self._stored}
+            gone = [_KEY + digest.hex() for digest in self._stored - current.keys()]
+            if new or gone:
+                await self._on_disk(self._state.change_values, new, gone)
+                self._stored = set(current)
+
+    async def _save_or_warn(self) -> None:
+        try:
+            await self._save()
+        except (NoSpaceError, DiskError) as error:  # others have it, too
+            _log.warning("could not store what members publish: %s", error.message)
+
+    # --- other nodes
+
+    async def _ask_new(self, group: asyncio.TaskGroup) -> None:
+        while True:
+            group.create_task(self._ask(await self._opened.get()))
+
+    async def _ask(self, session: Session) -> None:
+        try:
+            await self._exchange(session)
+        finally:
+            self._asking.discard(session)
+            if not self._asking:
+                self._heard.set()
+
+    async def _ask_some(self) -> None:
+        """Ask a random node from time to time: news may have got lost on its way."""
+        while True:
+            await asyncio.sleep(self._timing.announce)
+            for session in self._some(1):
+                await self._exchange(session)
+
+    async def _pass_on(self) -> None:
+        """Keep what changed, and tell others; seldom enough that no member can keep this node busy."""
+        while True:
+            await self._changed.wait()
+            self._changed.clear()
+            await self._save_or_warn()
+            await self._tell()
+            await asyncio.sleep(self._timing.sync)
+
+    async def _tell(self) -> int:
+        """Exchange publications with connected nodes, in a large network with some; return how many have ours now."""
+        return sum(await concurrently(map(self._exchange, self._some(FANOUT))))
+
+    def _some(self, count: int) -> list[Session]:
+        able = [session for _, session in sorted(self._pool.sessions.items()) if supports(session, PUBLICATIONS)]
+        if len(able) <= count:
+            return able
+        return Lots(self._entropy.take(16)).shuffled(able)[:count]
+
+    async def _exchange(self, session: Session) -> bool:
+        """Have this node and another keep the same publications; return whether the other one answered."""
+        ask = self._timing.ask
+        try:
+            mine = dict(self._current())
+            reply = (await session.call(ComparePublications(sum_of(mine)), timeout=ask)).body
+            if not isinstance(reply, PublicationNames) or reply.same:
+                return isinstance(reply, PublicationNames)
+            theirs = set(reply.digests)
+            wanted = sorted(theirs - mine.keys() - self._declined)
+            bring = [one for digest, one in mine.items() if digest not in theirs]
+            for _ in range(_ROUNDS_MAX):
+                brought = fitting(bring)
+                said = TradePublications(tuple(wanted[:LIST_MAX]), tuple(one.signed for one in brought))
+                got = (await session.call(said, timeout=ask)).body
+                if not isinstance(got, Publications):
+                    return False
+                self._take_all(got.values)
+                bring, wanted = bring[len(brought) :], wanted[len(got.values) :] if got.values else []
+                if not bring and not wanted:
+                    break
+            return True
+        except CapsaError as error:
+            _log.debug("could not exchange publications with %s: %s", session.remote, error.message)
+            return False
+
+    async def compare(self, session: Session, message: ComparePublications, payload: memoryview) -> Answer:
+        """Tell another node what is kept here, by name."""
+        current = self._current()
+        if message.sum == sum_of(current):
+            return PublicationNames(same=True), ()
+        names = (*sorted(current), *sorted(self._declined - current.keys()))
+        return PublicationNames(False, names[:LIST_MAX]), ()
+
+    async def trade(self, session: Session, message: TradePublications, payload: memoryview) -> Answer:
+        """Take in what the other node brings, and tell what it wants, in the order asked."""
+        self._take_all(message.values)
+        current = self._current()
+        found = [current[digest] for digest in message.wanted if digest in current]
+        return Publications(tuple(one.signed for one in fitting(found))), ()
+
+    # --- this home's commands
+
+    async def _list(self, session: Session, message: ListPublications, payload: memoryview) -> Answer:
+        if not await wait_at_most(self._timing.ask, self._heard):  # for what the connected nodes keep
+            self._heard.set()
+        found = [
+            one
+            for digest, one in sorted(self._current().items())
+            if digest > message.after and (not message.own or one.owner == self._config.owner)
+        ]
+        page = fitting(found)
+        last = page[-1].digest if len(page) < len(found) else b""
+        return PublicationList(tuple(one.signed for one in page), last), ()
+
+    async def _publish(self, session: Session, message: Publish, payload: memoryview) -> Answer:
+        value = SignedPublication.parse(message.value, self._config.network)
+        if value.owner != self._config.owner:
+            raise RefusedError("This home publishes only what its own owner signed.")
+        if value.digest not in self._current():
+            own = [one for one in self._current().values() if one.owner == value.owner]
+            if not all(value.covers(one) for one in own):
+                return PublishReply(kept=False), ()
+            self._take(message.value)
+        await self._save()
+        return PublishReply(kept=True, told=await self._tell()), ()

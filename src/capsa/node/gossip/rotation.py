@@ -1,0 +1,142 @@
+"""Hand the network's secrets from member to member, and carry out a change that this home's owner signed."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+
+from capsa.core.ids import NodeId
+from capsa.core.members.features import SECRETS
+from capsa.core.members.secrets import (
+    ChangeSecret,
+    GetSecrets,
+    SecretChanged,
+    Secrets,
+    TakeSecret,
+    commit,
+    read_change,
+)
+from capsa.core.messages import Pong
+from capsa.core.signatures import decode_signed
+from capsa.errors import CapsaError, RefusedError
+from capsa.net.identity import Standing
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.gossip.features import NodeFeatures
+from capsa.node.gossip.gossiper import Gossiper
+from capsa.node.members.membership import Members
+from capsa.node.members.secrets import NetworkSecrets
+from capsa.runtime import concurrently
+
+_log = logging.getLogger(__name__)
+_PATIENCE = 64
+"""How many times as long as between exchanges of lists it takes at most until a missing secret is asked for again."""
+
+
+class SecretExchange(Component):
+    """The exchange of secrets with other nodes."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        pool: Pool,
+        members: Members,
+        secrets: NetworkSecrets,
+        gossiper: Gossiper,
+        features: NodeFeatures,
+    ) -> None:
+        super().__init__(context)
+        self._secrets = secrets
+        self._pool = pool
+        self._members = members
+        self._gossiper = gossiper
+        self._features = features
+
+    async def run(self) -> None:
+        """Ask for the secrets that are missing, and end sessions whose time is over, until cancelled."""
+        pause, lacked = 1, tuple[bytes, ...]()
+        while True:
+            await self._keep_heard()
+            self._end_sessions()
+            missing = self._secrets.missing()
+            pause, lacked = (min(2 * pause, _PATIENCE) if missing == lacked else 1), missing
+            if missing:
+                await self._ask(missing)
+            for _ in range(pause):
+                await asyncio.sleep(self._timing.sync)
+                if self._secrets.missing() != lacked:
+                    break
+
+    async def _keep_heard(self) -> None:
+        try:
+            await self._secrets.keep_heard()
+        except CapsaError as error:  # it is still remembered
+            _log.warning("cannot keep the network's new secret: %s", error.message)
+
+    def _end_sessions(self) -> None:
+        """End those that an old secret opened, once its time is over and the other node cannot take another."""
+        for session in list(self._pool.sessions.values()):
+            features = session.hello.features if session.hello else ()
+            if self._secrets.standing(session.channel.secret, features) is Standing.ENDED:
+                session.retire()
+
+    async def _ask(self, missing: Sequence[bytes]) -> None:
+        able = self._able()
+        if not able:
+            return
+        node = able[int.from_bytes(self._entropy.take(4), "big") % len(able)]
+        try:
+            reply = await self._pool.sessions[node].call(GetSecrets(tuple(missing)), timeout=self._timing.ask)
+            if isinstance(reply.body, Secrets):
+                wanted = set(missing)
+                await self._secrets.keep(
+                    secret for secret in reply.body.secrets if commit(self._config.network, secret) in wanted
+                )
+        except CapsaError as error:
+            _log.debug("got no secret from node %s: %s", node.hex()[:8], error.message)
+
+    def _able(self) -> list[NodeId]:
+        return sorted(node for node in self._pool.sessions if self._features.can(node, SECRETS))
+
+    async def tell(self, session: Session, message: GetSecrets, payload: memoryview) -> Answer:
+        """Tell a member what it asks for; over a session that an old secret opened, the newest and nothing else."""
+        if message.commitments and not session.outdated:
+            return Secrets(tuple(self._secrets.known(message.commitments))), ()
+        return Secrets(tuple(self._secrets.known([commit(self._config.network, self._secrets.held[0])]))), ()
+
+    async def take(self, session: Session, message: TakeSecret, payload: memoryview) -> Answer:
+        """Take the newest secret from a member."""
+        self._secrets.hear(session.peer, message.secret)
+        await self._keep_heard()
+        return Pong(), ()
+
+    async def change(self, session: Session, message: ChangeSecret, payload: memoryview) -> Answer:
+        """Carry out a change for this home's command, or tell how things are."""
+        taken = 0
+        if message.statement:
+            change = read_change(decode_signed(message.statement))
+            if change is None or (message.secret and commit(self._config.network, message.secret) != change.commitment):
+                raise RefusedError("This is no change of the network's secret.")
+            if message.secret:
+                await self._secrets.keep([message.secret])  # before any other node can know of it
+            await self._members.learn(statements=[message.statement])
+            await self._gossiper.publish([message.statement])
+            self._end_sessions()
+            if message.secret:
+                taken = sum(await concurrently(self._hand_to(node, message.secret) for node in self._able()))
+        order, outdated = self._secrets.order, self._features.without(SECRETS)
+        return SecretChanged(self._secrets.held[0], taken, outdated, order.newest[0], order.final), ()
+
+    async def _hand_to(self, node: NodeId, secret: bytes) -> bool:
+        session = self._pool.sessions.get(node)
+        if session is None or self._members.roster.owner_of(node) is None:
+            return False
+        try:
+            await session.call(TakeSecret(secret), timeout=self._timing.ask)
+        except CapsaError as error:
+            _log.debug("node %s did not take the new secret: %s", node.hex()[:8], error.message)
+            return False
+        return True

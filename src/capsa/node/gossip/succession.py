@@ -1,0 +1,56 @@
+"""Confirm that an owner takes over as the network's leader, as a witness's node does by itself."""
+
+from __future__ import annotations
+
+import logging
+
+from capsa.core.members.features import SUCCESSION
+from capsa.core.members.statements import confirm
+from capsa.core.members.succession import objection
+from capsa.core.signatures import encode_signed
+from capsa.node.context import Component, NodeContext
+from capsa.node.gossip.features import NodeFeatures
+from capsa.node.gossip.gossiper import Gossiper
+from capsa.node.members.membership import Members
+from capsa.node.periodic import PeriodicWorker
+
+_log = logging.getLogger(__name__)
+
+
+class TakeoverWitness(Component):
+    """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and nothing objects."""
+
+    def __init__(self, context: NodeContext, members: Members, gossiper: Gossiper, features: NodeFeatures) -> None:
+        super().__init__(context)
+        self._members = members
+        self._features = features
+        self._gossiper = gossiper
+        self._said: dict[bytes, str] = {}
+
+    async def run(self) -> None:
+        """Look at every takeover that is not confirmed yet, until cancelled."""
+        failure = "could not confirm who leads the network"
+        await PeriodicWorker(self._confirm, pause=self._timing.tick, log=_log, failure=failure).run(at_once=True)
+
+    async def _confirm(self) -> None:
+        roster = self._members.roster
+        succession = roster.succession
+        if not succession.pending or not self._members.admitted:
+            return
+        others = [node for node, owner in roster.nodes.items() if owner != succession.leader]
+        outdated = self._features.lacking(SUCCESSION, others)
+        for takeover in succession.pending:
+            reason = objection(
+                succession, takeover, witness=self._config.owner, members=roster.members, outdated=outdated
+            )
+            if self._said.get(takeover.digest) == reason:
+                continue
+            self._said[takeover.digest] = reason
+            if reason:
+                _log.info("does not confirm that an owner takes over: %s", reason)
+                continue
+            # The takeover's own time makes a repeat, as after a restart, the same statement.
+            signed = confirm(
+                self._config.device, self._config.network, takeover=takeover.digest, created=takeover.body.created
+            )
+            self._gossiper.pass_on(await self._members.learn(statements=(encode_signed(signed),)), None)

@@ -1,0 +1,168 @@
+"""Put together what talks to other members: sessions, lists of members, clocks, and the way into the network."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+
+from capsa.core.ids import NodeId
+from capsa.core.members.features import ABILITIES, RELAY
+from capsa.core.members.secrets import SECRET_MESSAGES
+from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import PROBE_MESSAGES
+from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.net.base import Transport
+from capsa.net.lan import Discovery
+from capsa.net.pool import VERSION, Pool, SessionMaker
+from capsa.net.router.base import RouterLink
+from capsa.net.rpc import Answer
+from capsa.net.session import Handler, Session
+from capsa.node.context import NodeContext
+from capsa.node.gossip.features import NodeFeatures
+from capsa.node.gossip.gossiper import Gossiper
+from capsa.node.gossip.publications import PublicationKeeper
+from capsa.node.gossip.rotation import SecretExchange
+from capsa.node.gossip.succession import TakeoverWitness
+from capsa.node.members.admission import Admissions
+from capsa.node.members.duplicates import Duplicates
+from capsa.node.members.identity import Identity
+from capsa.node.members.membership import Members
+from capsa.node.members.secrets import NetworkSecrets
+from capsa.node.peers.addresses import AddressKeeper
+from capsa.node.peers.clocks import Clocks
+from capsa.node.peers.links import Links
+from capsa.node.peers.listeners import Listeners
+from capsa.node.peers.liveness import Liveness
+from capsa.node.peers.neighbours import Neighbours
+from capsa.node.peers.port_mapper import PortMapper
+from capsa.node.peers.reachability import Reachability
+from capsa.node.peers.relays import Relays
+from capsa.node.peers.reputation import Reputations
+from capsa.node.peers.routes import Routes
+
+
+class PeerStack:
+    """The components that share the sessions with other nodes. No session opens before `serve` is called."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        *,
+        transports: Mapping[str, Transport],
+        make_session: SessionMaker,
+        discovery: Discovery | None,
+        boot: bytes,
+        router: RouterLink | None = None,
+    ) -> None:
+        config, entropy = context.config, context.entropy
+        self._clock = context.clock
+        self._boot = boot
+        self._abilities = (*ABILITIES, RELAY) if config.relay else ABILITIES
+        self._answer: Handler
+        self._on_open: Callable[[Session], None]
+        self.members = members = Members(context)
+        self.secrets = secrets = NetworkSecrets(context, members)
+        self.reputations = Reputations(context)
+        self.liveness = Liveness(context, members, self.reputations)
+        self.admissions = Admissions(context, members)
+        self.duplicates = Duplicates(config, boot)
+        self.relays = relays = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
+        self._addresses = AddressKeeper(context)
+        self.pool = pool = Pool(
+            {**transports, relays.transport.scheme: relays.transport},
+            Identity(context, members, secrets),
+            self._handle,
+            entropy=entropy,
+            messages=(*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES),
+            greet=self._greet,
+            on_open=self._opened,
+            on_close=self._closed,
+            on_rival=self.duplicates.suspect,
+            keep=self._keeps,
+            worked=self._addresses.memory,
+            make_session=make_session,
+        )
+        self.links = links = Links(pool, members, config.timing, relays.addresses)
+        self.clocks = Clocks(context, members, links, self._greet)
+        self.gossiper = gossiper = Gossiper(context, pool, members, links)
+        self.features = features = NodeFeatures(context, pool, members, gossiper)
+        self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper, features)
+        self.publications = PublicationKeeper(context, pool, members)
+        self.witness = TakeoverWitness(context, members, gossiper, features)
+        self.reachability = Reachability(context, pool, members)
+        self.routes = Routes(context, pool, members, on_moved=self._moved)
+        self.listeners = listeners = Listeners(context, pool, members, gossiper.announce, features.tell)
+        self.mapper = None if router is None else PortMapper(context, router, pool, listeners, self.reachability.moved)
+        self._neighbours = None
+        if discovery is not None:
+            self._neighbours = Neighbours(context, discovery, pool, members, secrets, listeners)
+
+    async def open(self) -> None:
+        """Load what `state.db` has of the other nodes."""
+        await self.members.open()
+        await self.secrets.open()
+        await self.reputations.open()
+        await self.liveness.open()
+        await self._addresses.open()
+        await self.publications.open()
+
+    async def serve(self, answer: Handler, on_open: Callable[[Session], None]) -> None:
+        """Own all sessions until cancelled; `on_open` is called for each, and `answer` for each request."""
+        self._answer, self._on_open = answer, on_open
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self.relays.run())
+                await self.pool.run()
+        finally:
+            await self.members.close()
+
+    async def run(self) -> None:
+        """Become a member if this node is none, and stay in touch with the others, until cancelled."""
+        await self.pool.listen(self.relays.address)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.gossiper.run())
+            group.create_task(self.duplicates.run())
+            group.create_task(self.witness.run())
+            group.create_task(self.reachability.run())
+            group.create_task(self.routes.run())
+            group.create_task(self.secret_exchange.run())
+            group.create_task(self.publications.run())
+            group.create_task(self._addresses.run())
+            if self.mapper is not None:
+                group.create_task(self.mapper.run())
+            if self._neighbours is not None:
+                group.create_task(self._neighbours.run())
+            await self.admissions.seek(self.pool)
+            await self.listeners.announce()
+
+    async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
+        return await self._answer(session, message, payload)
+
+    def _opened(self, session: Session) -> None:
+        self.members.floods.met(self.members.roster.owner_of(session.peer.node))
+        back = self.gossiper.prober.is_back(session)
+        self.features.met(session)
+        self.admissions.opened(session)
+        self.gossiper.opened(session)
+        self.clocks.met(session)
+        self.publications.opened(session)
+        self.reachability.opened(session)
+        if back:
+            self._on_open(session)
+
+    def _moved(self) -> None:
+        self.reachability.moved()
+        if self.mapper is not None:
+            self.mapper.wake()
+
+    def _keeps(self, node: NodeId) -> bool:
+        return self.gossiper.prober.keeps(node)
+
+    def _closed(self, session: Session) -> None:
+        self.relays.closed(session)
+        self.links.changed()
+        self.gossiper.prober.closed(session)
+
+    def _greet(self, session: Session) -> Hello:
+        return Hello(VERSION, self._clock.now(), self._boot, self._abilities, observed=session.remote)

@@ -1,0 +1,96 @@
+"""Observe how long this node and the others are up and away at a stretch, and keep it in `state.db`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.ids import NodeId
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.uptime import Uptime, is_back_late
+from capsa.node.context import Component, NodeContext
+from capsa.node.peer_stack import PeerStack
+from capsa.runtime import loop_time
+
+_KEY: Final = "habits"
+_SIZE_MAX: Final = 1024 * 1024
+_LOOK_SECONDS_MAX: Final = 300.0
+_LOOK_SECONDS_MIN: Final = 2.0
+"""Each look writes to the disk."""
+_LOOKS: Final = 144
+"""Looks within `repair_after`, where that makes them more frequent."""
+_BRIEF_LOOKS: Final = 4
+_LONG_LOOKS: Final = 2016
+"""A week: a node that leaves more often is none to rely on while others are away."""
+
+
+class _Kept(Struct, frozen=True, array_like=True):
+    """What is kept over a restart, and when it was (Unix time)."""
+
+    at: float = 0.0
+    uptime: tuple[tuple[NodeId, Uptime], ...] = ()
+
+
+class UptimeHistory(Component):
+    """When nodes come and go."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        super().__init__(context)
+        self._peers = peers
+        self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, self._timing.repair_after / _LOOKS))
+        """Between looks."""
+        self._brief_s = _BRIEF_LOOKS * self.every_s
+        self._of: dict[NodeId, Uptime] = {}
+        self._looked_at = loop_time()
+        self._clock_showed = self._clock.now()
+
+    async def open(self) -> None:
+        """Recall what was observed before this node was away."""
+        kept = await self._load_value(_KEY, _Kept, size_max=_SIZE_MAX) or _Kept()
+        self._of = dict(kept.uptime)
+        if kept.at:
+            self._note(self._config.node, self._clock.now() - kept.at, up=False)
+
+    async def observe(self) -> None:
+        """Note who has been there since the last look, durably."""
+        now, shown = loop_time(), self._clock.now()
+        passed, by_clock = now - self._looked_at, shown - self._clock_showed
+        self._looked_at, self._clock_showed = now, shown
+        if passed > self._brief_s:  # this computer slept, and its monotonic clock went on
+            passed, by_clock = 0.0, max(passed, by_clock)
+        if by_clock - passed > self._brief_s:
+            self._note(self._config.node, by_clock - passed, up=False)
+        self._note(self._config.node, passed, up=True)
+        views = self._peers.members.table.view(now)
+        if any(view.state is NodeState.ALIVE for view in views):  # else it is this node that is away
+            for view in views:
+                if view.record is not None:
+                    self._note(view.node, passed, up=view.state is NodeState.ALIVE)
+        known = {self._config.node, *self._peers.members.others()}
+        self._of = {node: uptime for node, uptime in self._of.items() if node in known}
+        await self._save_value(_KEY, _Kept(shown, tuple(self._of.items())))
+
+    def back_late(self) -> set[NodeId]:
+        """Return the nodes whose copies count though they are away, and that will be back after this one has left."""
+        liveness = self._peers.liveness
+        absences, me = self._peers.members.table.absences(), self._uptime(self._config.node)
+        repair_after = self._timing.repair_after
+        return {
+            node
+            for node, status in liveness.holders().items()
+            if status is HolderStatus.OFFLINE
+            and self._uptime(node).lasted(up=False) >= self._brief_s
+            and is_back_late(me, self._uptime(node), replaced_in_s=repair_after - absences.get(node, 0.0))
+        }
+
+    def stays(self, node: NodeId) -> bool:
+        """Whether a node does not leave each night; one of which little is known does not."""
+        return not self._uptime(node).leaves_within(_LONG_LOOKS * self.every_s)
+
+    def _uptime(self, node: NodeId) -> Uptime:
+        return self._of.get(node, Uptime())
+
+    def _note(self, node: NodeId, seconds: float, *, up: bool) -> None:
+        self._of[node] = self._uptime(node).after(seconds, up=up, brief_s=self._brief_s)

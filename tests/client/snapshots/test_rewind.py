@@ -1,0 +1,350 @@
+"""The way back after a thief with the open keys: by the bins of the holders, and the old heads that they keep."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.client.catalog.versions import number_versions
+from capsa.client.listings.snapshots import open_snapshot, read_snapshots
+from capsa.client.scan.jobs import PutOptions, Stored, ignore_progress
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.client.snapshots.revival import Revival
+from capsa.client.snapshots.rewind import read_past, rewind
+from capsa.core.catalog.heads import make_head
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.control import commands as c
+from capsa.core.control.claims import BinShares, DescribeBin
+from capsa.core.control.status import Status, StatusReply
+from capsa.errors import NotFoundError, RefusedError, UnreachableError
+from capsa.testing.world.members import SHAPE, TIMING, Circle
+from capsa.testing.world.world import simulate
+from tests.client.snapshots.test_maker import Notes
+
+BIN, ROUND = 150.0, 30.0
+FIRST, SECOND, GONE, NOTE = b"first " * 500, b"second " * 500, b"gone " * 600, b"a note"
+GARBAGE = {"docs/thesis": b"#" * 3000, "docs/note": b"###"}
+BEFORE = (
+    {"docs/thesis": [(2, SECOND), (1, FIRST)], "docs/note": [(1, NOTE)]},
+    [
+        ("monday", {"docs/gone": GONE, "docs/note": NOTE, "docs/thesis": FIRST}),
+        ("tuesday", {"docs/note": NOTE, "docs/thesis": SECOND}),
+    ],
+)
+FURTHER = PutOptions(new_version=True)
+
+
+def snapshots_of(client):
+    return SnapshotService(client.files, Notes(), shape=SHAPE)
+
+
+class Story:
+    """Ann keeps two versions of a thesis and two snapshots at Ben's. One file is only in the first of them."""
+
+    def __init__(self, world, names="ann ben", **at_ben):
+        self.circle = Circle(world, names.split(), copies=len(names.split()) - 1)
+        self.timing = replace(TIMING, tick=4.0, sync=30.0, collect=ROUND, bin=BIN)
+        for name in names.split():
+            self.circle.change(name, timing=self.timing)
+        self.circle.change("ben", **at_ben)
+        self.good = 0.0
+
+    async def begin(self):
+        async def work(client):
+            await client.put({"docs/thesis": FIRST, "docs/note": NOTE, "docs/gone": GONE})
+            await snapshots_of(client).make("docs", "monday")
+            await client.put({"docs/thesis": SECOND}, FURTHER)
+            assert [one.error async for one in client.files.remover.remove(["docs/gone"])] == [None]
+            await snapshots_of(client).make("docs", "tuesday")
+
+        await self.circle.gather()
+        await self.circle.run("ann", work)
+        await asyncio.sleep(5)
+        self.good = self.circle.host("ben").clock.now()
+        await asyncio.sleep(5)
+        return self
+
+    async def ravage(self):
+        async def work(client):
+            await client.put(GARBAGE, FURTHER)
+            service = snapshots_of(client)
+            await service.make("docs")
+            await service.take_out([KeyRange.under("docs/")], await self.snapshots(client))
+            assert not [one async for one in client.files.remover.remove(list(GARBAGE)) if one.error]
+            await service.forget(await self.snapshots(client))
+            await client.link.ask(c.EmptyBin(), c.BinEmptied)
+
+        await self.circle.run("ann", work)
+        await asyncio.sleep(20)
+
+    async def sign_empty_heads(self, count):
+        """Sign heads without a catalog, one a second, that say they are from long ago."""
+
+        async def work(client):
+            owner = client.files.recorder.owner
+            for _ in range(count):
+                taken = await client.link.ask(c.TakeHeadLock(), c.HeadLockTaken)
+                previous = (await client.files.catalog.contents()).newest[owner.device].ref
+                fields = {"root": None, "entries": 0, "complete": previous, "seen": {}, "created": 1, "lamport": 0}
+                head = make_head(
+                    owner.keys, owner.network, device=owner.device, sequence=taken.sequence, previous=previous, **fields
+                )
+                await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
+                await asyncio.sleep(1)
+
+        await self.circle.run("ann", work)
+
+    async def replace_computer(self):
+        await self.circle.cut_power("ann")
+        self.circle.add(self.circle.another("new", of="ann", via="ben"))
+        self.circle.change("new", timing=self.timing)
+        self.circle.start("new")
+        await self.circle.met("new", "ben")
+
+    def going_back(self, folder="", **how):
+        async def work(client):
+            files = client.files
+            past, lacking = await read_past(client.link, files.recorder.owner, self.good, **how)
+            if lacking:
+                return None
+            done = [one async for one in rewind(files, past, folder, ignore_progress)]
+            return done + [one async for one in Revival(files, snapshots_of(client), ignore_progress).run(past, folder)]
+
+        return work
+
+    async def go_back(self, name, folder=""):
+        done = await self.circle.run(name, self.going_back(folder))
+        assert not [one.error for one in done if isinstance(one, Stored) and one.error]
+        return done
+
+    async def snapshots(self, client):
+        return await read_snapshots(client.link, await client.files.catalog.contents())
+
+    async def read(self, name):
+        """Return all versions with their numbers, and what each snapshot shows."""
+
+        async def work(client):
+            versions = {
+                view.key: [(one.number, await client.get(one.version.cap)) for one in number_versions(view)]
+                async for view in (await client.files.catalog.contents()).scan()
+            }
+            snapshots = []
+            for one in await self.snapshots(client):
+                views = open_snapshot(client.link, one).scan()
+                snapshots.append((one.name, {view.key: await client.get(view.current.cap) async for view in views}))
+            return versions, snapshots
+
+        return await self.circle.run(name, work)
+
+    async def lasts(self, name):
+        """Return what Ben alone still has of it when all bins are empty."""
+        await asyncio.sleep(BIN + 3 * ROUND)
+        await self.circle.cut_power(name)
+        self.circle.add(self.circle.another("third", of="ann", via="ben"))
+        self.circle.start("third")
+        await self.circle.met("third", "ben")
+        return await self.read("third")
+
+
+def story(test):
+    def run():
+        simulate(test, seed=1)
+
+    run.__name__, run.__doc__ = test.__name__, test.__doc__
+    return run
+
+
+@pytest.mark.gate
+@story
+async def test_a_new_computer_brings_back_every_version_and_snapshot_for_good(world):
+    ann = await Story(world).begin()
+    await ann.ravage()
+    await ann.sign_empty_heads(20)
+    await asyncio.sleep(BIN / 3)
+    await ann.replace_computer()
+    assert await ann.read("new") == ({}, [])
+    *versions, monday, tuesday = await ann.go_back("new")
+    assert ([one.durable for one in versions], monday.record.lacking, tuesday.record.lacking) == ([2, 2, 2], 0, 0)
+    assert await ann.go_back("new") == []
+    assert await ann.lasts("new") == BEFORE
+
+
+@pytest.mark.full
+@story
+async def test_the_same_computer_does_so_after_its_bin_was_emptied(world):
+    ann = await Story(world).begin()
+    await ann.ravage()
+    await ann.go_back("ann")
+    assert await ann.lasts("ann") == BEFORE
+
+
+@pytest.mark.gate
+@story
+async def test_garbage_that_is_still_there_stays_below_and_emptied_snapshots_go(world):
+    ann = await Story(world).begin()
+
+    async def work(client):
+        await client.put({"docs/thesis": b"###", "ransom": b"pay"}, FURTHER)
+        await snapshots_of(client).take_out([KeyRange.only("docs/note")], await ann.snapshots(client))
+
+    await ann.circle.run("ann", work)
+    assert await ann.go_back("ann", "other") == []
+    await ann.go_back("ann", "docs")
+    versions, snapshots = await ann.read("ann")
+    assert versions["docs/thesis"] == [(4, SECOND), (3, b"###"), (2, SECOND), (1, FIRST)]
+    assert (versions["ransom"], snapshots) == ([(1, b"pay")], BEFORE[1])
+    assert await ann.go_back("ann") == []
+
+
+@pytest.mark.full
+@story
+async def test_claims_that_were_released_behind_the_catalog_are_made_again(world):
+    ann = await Story(world).begin()
+
+    async def work(client):
+        views = [view async for view in (await client.files.catalog.contents()).scan()]
+        for one in await ann.snapshots(client):
+            views += [view async for view in open_snapshot(client.link, one).scan()]
+        await client.files.recorder.release(sorted({one.claim for view in views for one in view.versions}))
+
+    await ann.circle.run("ann", work)
+    await asyncio.sleep(20)
+    await ann.replace_computer()
+    await ann.go_back("new")
+    assert await ann.lasts("new") == BEFORE
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("limit", ["owner_limit", "capacity"])
+def test_a_holder_that_takes_nothing_new_gives_back_its_bin(limit):
+    async def main(world):
+        ann = await Story(world).begin()
+        await ann.ravage()
+        await ann.circle.cut_power("ben")
+        ann.circle.change("ben", **{limit: 1000})
+        ann.circle.start("ben")
+        await ann.replace_computer()
+        assert (await ann.circle.put("new", {"more": b"more " * 500}))["more"].durable == 1
+        assert [one.durable for one in await ann.go_back("new") if isinstance(one, Stored)] == [2, 2, 2]
+
+    simulate(main, seed=1)
+
+
+@pytest.mark.full
+@story
+async def test_the_holder_decides_how_long_the_way_back_is(world):
+    ann = await Story(world).begin()
+    await ann.ravage()
+    [share] = (await ann.circle.run("ben", lambda client: client.link.ask(DescribeBin(), BinShares))).owners
+    assert share.name == "ann" and share.size > len(FIRST + SECOND + GONE)
+    assert ann.good + BIN < share.until < ann.good + BIN + ROUND
+    await asyncio.sleep(BIN + 3 * ROUND)
+    assert isinstance(await ann.circle.attempt("ann", ann.going_back()), NotFoundError)
+
+
+@pytest.mark.gate
+@story
+async def test_status_has_the_shortest_bin_of_the_holders(world):
+    ann = Story(world, "ann ben cat", timing=replace(TIMING, bin=9 * 86400.0))
+    ann.circle.change("cat", timing=TIMING)
+    await ann.begin()
+    status = await ann.circle.run("ann", lambda client: client.link.ask(Status(), StatusReply))
+    assert (status.bin_days, status.shortest_bin) == (1, 9)
+
+
+@pytest.mark.gate
+@story
+async def test_the_thief_s_own_node_is_not_believed_about_times(world):
+    ann = await Story(world).begin()
+    ann.circle.host("ann").clock.offset = -8.0
+    await ann.sign_empty_heads(1)
+    ann.circle.add(ann.circle.another("new", of="ann", via="ben"))
+    ann.circle.start("new")
+    await ann.circle.met()
+    assert await ann.circle.run("new", ann.going_back(nodes=[ann.circle.members["ann"].device.node])) == []
+    await ann.go_back("new")
+    assert await ann.read("new") == BEFORE
+
+
+@pytest.mark.full
+@story
+async def test_a_snapshot_that_no_computer_has_now_is_named_and_stops_no_other(world):
+    ann = await Story(world).begin()
+    monday, _ = await ann.circle.run("ann", ann.snapshots)
+    await ann.ravage()
+    await ann.replace_computer()
+
+    async def work(client):
+        fetch, fetch_several = client.link.fetch, client.link.fetch_several
+
+        async def one(block, **how):
+            if block == monday.entry.root:
+                raise UnreachableError("No node that answers has it.")
+            return await fetch(block, **how)
+
+        client.link.fetch = one
+        client.link.fetch_several = lambda blocks: fetch_several([one for one in blocks if one != monday.entry.root])
+        return await ann.going_back()(client)
+
+    done = await ann.circle.run("new", work)
+    assert [type(one.error) for one in done if isinstance(one, Stored) and one.error] == [UnreachableError]
+    assert await ann.read("new") == (BEFORE[0], BEFORE[1][1:])
+
+
+@pytest.mark.full
+@story
+async def test_a_file_in_the_place_of_a_folder_is_named_and_stays(world):
+    ann = await Story(world).begin()
+    await ann.ravage()
+    await ann.circle.put("ann", {"docs": b"pay"})
+    done = await ann.circle.run("ann", ann.going_back())
+    assert [type(one.error) for one in done if isinstance(one, Stored)] == [RefusedError] * 3
+    assert await ann.read("ann") == ({"docs": [(1, b"pay")]}, BEFORE[1])
+
+
+@pytest.mark.full
+@story
+async def test_a_head_that_cannot_be_opened_locks_no_computer_out(world):
+    ann = await Story(world).begin()
+
+    async def work(client):
+        owner, contents = client.files.recorder.owner, await client.files.catalog.contents()
+        taken, previous = await client.link.ask(c.TakeHeadLock(), c.HeadLockTaken), contents.newest[owner.device].ref
+        keys = SimpleNamespace(signing=owner.keys.signing, catalog=bytes(32))
+        fields = {"root": contents.roots[owner.device], "entries": 1, "seen": {}, "created": 1, "lamport": 0}
+        head = make_head(
+            keys,
+            owner.network,
+            device=owner.device,
+            sequence=taken.sequence,
+            previous=previous,
+            complete=previous,
+            **fields,
+        )
+        await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
+
+    await ann.circle.run("ann", work)
+    await ann.replace_computer()
+    await ann.go_back("new")
+    assert await ann.read("new") == BEFORE
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("delay", [0.05, 0.2, 0.5])
+def test_after_a_power_cut_a_repeat_does_the_rest(delay):
+    async def main(world):
+        ann = await Story(world).begin()
+        await ann.ravage()
+        await ann.replace_computer()
+        ann.circle.command("new", ann.going_back(), failed=lambda error: None)
+        await asyncio.sleep(delay)
+        await ann.circle.cut_power("new")
+        ann.circle.start("new")
+        await ann.circle.met("new", "ben")
+        await ann.go_back("new")
+        assert await ann.lasts("new") == BEFORE
+
+    simulate(main, seed=2)
