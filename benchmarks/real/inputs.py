@@ -79,6 +79,22 @@ def copy_tree(source: Path, folders: Sequence[str], target: Path, share: float, 
         shutil.copystat(path, copy)
 
 
+def note_path(number: int) -> str:
+    """Return the path of one of the files of `make_notes`."""
+    return f"part{number // 1000:03}/folder{number // 25 % 40:02}/note{number:06}.txt"
+
+
+def make_notes(folder: Path, count: int) -> None:
+    """Write so many texts of 0.2 to 6 kB, 25 in each folder."""
+    chance = random.Random(1)
+    words = ["".join(chance.choices("etaoinshrdlu", k=chance.randint(2, 9))) for _ in range(400)]
+    text = " ".join(chance.choices(words, k=400_000)).encode()
+    for number in range(count):
+        path, start = folder / note_path(number), chance.randrange(len(text) - 6000)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(b"%d\n" % number + text[start : start + chance.randint(200, 6000)])
+
+
 def change_tree(tree: Path, night: int) -> None:
     """Insert a line into 1 % of the files. The same `night` makes the same changes."""
     chance = random.Random(f"night {night}")

@@ -8,7 +8,7 @@ import shutil
 import statistics
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -81,10 +81,10 @@ def _restore(system: Capsa | Peer, source: Path, digest: bytes, *snapshot: int) 
 
 def tree(folder: Path, setup: Setup) -> Iterator[Row]:
     """Back up the source tree three times, compact, and restore the third and the first on a recovered home."""
-    linux, source = inputs.source_tree(setup.source, setup.cache), folder / "tree"
+    unpacked, source = inputs.source_tree(setup.source, setup.cache), folder / "tree"
     copies = [source / str(number) for number in range(setup.trees)] if setup.trees > 1 else [source]
     for shift, copy in enumerate(copies):
-        inputs.copy_tree(linux, ("",) if setup.whole else inputs.FOLDERS, copy, setup.scale, shift)
+        inputs.copy_tree(unpacked, ("",) if setup.whole else inputs.FOLDERS, copy, setup.scale, shift)
     aged, digest = time.monotonic() + AGE_SECONDS, inputs.digest(source)
     with _systems(folder, setup) as systems:
         time.sleep(max(0, aged - time.monotonic()))
@@ -111,6 +111,73 @@ def tree(folder: Path, setup: Setup) -> Iterator[Row]:
     peaks = {name: max(step[name].peak_bytes for step in steps.values() if name in step) / 1e6 for name in first}
     so_far = {f"until {what}": step["capsa"].peak_bytes / 1e6 for what, step in steps.items()}
     yield Row("tree: largest process, MB", peaks, "", at_most(200), so_far)
+
+
+def linux(folder: Path, setup: Setup) -> Iterator[Row]:
+    """Back up the whole source tree, then 1 % of changes in each turn; restore it, also on a recovered home."""
+    inputs.copy_tree(inputs.source_tree(setup.source, setup.cache), ("",), source := folder / "tree", setup.scale, 0)
+    aged = time.monotonic() + AGE_SECONDS
+    with _systems(folder, setup) as systems:
+        time.sleep(max(0, aged - time.monotonic()))
+        yield cpu("Linux, first backup", systems.backup(source), 2.8)
+        turns = []
+        for night in range(setup.turns):
+            inputs.change_tree(source, night)
+            time.sleep(AGE_SECONDS)
+            turns.append(systems.backup(source))
+        yield cpu("Linux, 1 % changed", _median(turns), 1.8)
+        digest, everyone = inputs.digest(source), {"capsa": systems.capsa, **systems.peers}
+
+        def restore() -> dict[str, Cost]:
+            return {name: _restore(system, source, digest) for name, system in everyone.items()}
+
+        yield cpu("Linux, restored from the local copy", local := _median([restore() for _ in range(setup.turns)]), 1.3)
+        systems.capsa.lose_home()
+        yield cpu("Linux, restored on a recovered home", local | {"capsa": _restore(systems.capsa, source, digest)}, 2)
+
+
+def growth(folder: Path, setup: Setup) -> Iterator[Row]:
+    """Back up one changed file among 5,000 and 50,000 generated ones; with `whole`, among 500,000, too."""
+    costs: list[dict[str, float]] = []
+    for files in (5_000, 50_000, 500_000)[: 3 if setup.whole else 2]:
+        with ground.room(folder / "growth") as room:
+            inputs.make_notes(source := room / "notes", count := setup.scaled(files))
+            aged = time.monotonic() + AGE_SECONDS
+            with _systems(room, setup) as systems:
+                time.sleep(max(0, aged - time.monotonic()))
+                yield cpu(f"{files:,} files, first backup", systems.backup(source))
+                night = _median([_change_one(systems, source, turn % count) for turn in range(setup.turns)])
+                yield cpu(f"{files:,} files, one changed", night, 0.8 if files == 50_000 else None)
+                yield Row("… largest process, MB", {"capsa": night["capsa"].peak_bytes / 1e6}, "", at_most(200))
+                systems.capsa.command("du", source.name)  # builds the index of names
+                first, again = (sum(systems.capsa.command("du").cpu.values()) for _ in range(2))
+                costs.append({"one changed": sum(night["capsa"].cpu.values()), "first du": first, "repeated du": again})
+                if files == 5_000:
+                    yield _take_out(systems, source, count, setup)
+        for what, bound in (("one changed", 11), ("first du", 3), ("repeated du", 3)) if len(costs) > 1 else ():
+            figures = {"capsa": costs[-1][what], "a tenth": costs[-2][what]}
+            yield Row(f"{files:,} files, {what}: CPU, s", figures, "a tenth", at_most(bound))
+
+
+def _change_one(systems: _Systems, source: Path, number: int) -> dict[str, Cost]:
+    inputs.insert(source / inputs.note_path(number), 0, b"one more line\n")
+    return systems.backup(source)
+
+
+def _take_out(systems: _Systems, source: Path, count: int, setup: Setup) -> Row:
+    """Make 30 snapshots in all, and remove one file from them."""
+    chance, path = random.Random(2), inputs.note_path(0)
+    for _ in range(setup.scaled(30) - 1 - setup.turns):
+        _change_one(systems, source, chance.randrange(count))
+    costs = {"capsa": systems.capsa.command("rm", "--from-snapshots", f"{source.name}/{path}")}
+    costs |= {name: peer.take_out(source, path) for name, peer in systems.peers.items() if name == "restic"}
+    return cpu("… 30 snapshots, rm --from-snapshots", costs, 1.2)
+
+
+def _median(turns: Sequence[Mapping[str, Cost]]) -> dict[str, Cost]:
+    """Return for each system the turn with its median CPU time."""
+    ranked = {name: sorted((one[name] for one in turns), key=lambda cost: sum(cost.cpu.values())) for name in turns[0]}
+    return {name: costs[len(costs) // 2] for name, costs in ranked.items()}
 
 
 def _came_back(what: str, compacted: Mapping[str, float] | None) -> Row:
@@ -245,4 +312,4 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     yield _came_back("year", compacted)
 
 
-SECTIONS = {section.__name__: section for section in (tree, tar, dump, media, small, line, year)}
+SECTIONS = {section.__name__: section for section in (tree, linux, growth, tar, dump, media, small, line, year)}

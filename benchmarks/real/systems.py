@@ -88,6 +88,10 @@ class Capsa:
         """Back up a folder, and remember the snapshot's id."""
         return self._measure(lambda: self.run_backup(source))
 
+    def command(self, *words: str) -> Cost:
+        """Run any other command of the owner."""
+        return self._measure(lambda: self.owner.home.run("--quiet", *words))
+
     def run_backup(self, source: Path) -> Finished:
         """Do the same without measuring."""
         done = self.owner.home.run("--quiet", "backup", "--meant", source)
@@ -180,6 +184,10 @@ class Peer:
         self._home = self._home.with_name("recovered")
         verb = ("restore", "latest", "--target", ".") if self._restic else ("extract", f"::{self._backups}", name)
         return self._run(target, *verb)
+
+    def take_out(self, source: Path, path: str) -> Cost:
+        """Remove a file from all snapshots of restic."""
+        return self._run(source.parent, "rewrite", "--forget", "--exclude", path)
 
     def _run(self, within: Path, *arguments: str) -> Cost:
         settings = clean_environment() | {"HOME": str(self._home)}
