@@ -7,7 +7,7 @@ Intervals and deadlines come from the event loop (`loop_time`, `asyncio.timeout`
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Iterable
 from contextlib import asynccontextmanager
 from enum import StrEnum
 from typing import Any, ParamSpec, Protocol, TypeVar
@@ -145,7 +145,7 @@ async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
         raise leading(errors) from None
 
 
-async def in_parallel(job: Callable[[T], Awaitable[R]], items: Sequence[T], at_once: int) -> list[R]:
+async def in_parallel(job: Callable[[T], Awaitable[R]], items: Collection[T], at_once: int = 16) -> list[R]:
     """Return the job's result for each item, in order, with so many under way at once. The first error ends all."""
     if at_once == 1:
         return [await job(item) for item in items]
@@ -156,6 +156,6 @@ async def in_parallel(job: Callable[[T], Awaitable[R]], items: Sequence[T], at_o
             results[index] = await job(item)
 
     async with flat_task_group() as group:
-        for _ in items[:at_once]:
+        for _ in range(min(at_once, len(items))):
             group.create_task(work())
     return [results[index] for index in range(len(items))]

@@ -6,8 +6,9 @@ import asyncio
 
 import pytest
 
-from capsa.client.batches import abatched, map_concurrently
+from capsa.client.batches import abatched
 from capsa.errors import NotFoundError
+from capsa.runtime import in_parallel
 
 
 @pytest.mark.parametrize(
@@ -33,7 +34,7 @@ async def test_only_a_few_items_are_worked_on_at_once_and_results_keep_their_ord
         running.remove(number)
         return 2 * number
 
-    assert await map_concurrently(double, range(5), at_once=3) == [0, 2, 4, 6, 8]
+    assert await in_parallel(double, range(5), at_once=3) == [0, 2, 4, 6, 8]
     assert most == 3
 
 
@@ -44,7 +45,7 @@ async def test_an_error_cancels_the_rest_and_is_raised_by_itself():
         await asyncio.Event().wait()
 
     with pytest.raises(NotFoundError):
-        await map_concurrently(work, [False, True])
+        await in_parallel(work, [False, True])
 
 
 @pytest.mark.parametrize(("total", "batches"), [(0, []), (1, [[0]]), (2, [[0, 1]]), (5, [[0, 1], [2, 3], [4]])])

@@ -105,7 +105,7 @@ def test_snapshot_claims_the_place_that_it_shows_if_the_one_before_has_another()
 def test_snapshot_keeps_a_file_that_has_the_dot_of_a_moved_one():
     async def work(client):
         version = await store_in_sparse_pack(client)
-        with mock.patch.object(CatalogTransaction, "dot", return_value=version.dot):  # as after a fork
+        with mock.patch.object(CatalogTransaction, "next_dot", version.dot):  # as after a fork
             await client.put({"forked": DATA[::-1]}, PutOptions(private=True))
         await snapshots(client).make()
         before = await shown(client)

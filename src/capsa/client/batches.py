@@ -1,17 +1,13 @@
-"""Work through many items with bounded memory: in batches, a few at a time, or with one answer for many askers."""
+"""Work through many items with bounded memory: in batches, or with one answer for many askers."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable
-from typing import Final, Generic, TypeVar
-
-from capsa.runtime import flat_task_group
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
+from typing import Generic, TypeVar
 
 T = TypeVar("T")
 R = TypeVar("R")
-
-_AT_ONCE: Final = 16
 
 
 async def abatched(items: AsyncIterable[T], count_max: int) -> AsyncIterator[list[T]]:
@@ -24,19 +20,6 @@ async def abatched(items: AsyncIterable[T], count_max: int) -> AsyncIterator[lis
             batch = []
     if batch:
         yield batch
-
-
-async def map_concurrently(work: Callable[[T], Awaitable[R]], items: Iterable[T], at_once: int = _AT_ONCE) -> list[R]:
-    """Return the result of `work` for each item, in order. The first error cancels the rest, and is raised."""
-    slots = asyncio.Semaphore(at_once)
-
-    async def run(item: T) -> R:
-        async with slots:
-            return await work(item)
-
-    async with flat_task_group() as group:
-        tasks = [group.create_task(run(item)) for item in items]
-    return [task.result() for task in tasks]
 
 
 class SharedAnswer(Generic[R]):

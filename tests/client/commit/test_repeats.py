@@ -16,8 +16,9 @@ from msgspec.structs import replace
 from capsa.api.runtime import SystemClock
 from capsa.client.scan.jobs import BATCH_FILES, Job, Preview, PutOptions, Stored
 from capsa.client.scan.sources import FileSource, Fingerprint, FolderSource, LinkSource, Source, StreamSource
+from capsa.core.control.commands import PublishHead
 from capsa.core.files.pages import Kind
-from capsa.errors import NotFoundError, RefusedError
+from capsa.errors import LostConnectionError, NotFoundError, RefusedError
 from capsa.node.store.refill import Refiller
 from tests.node.network import Client, live, noise, until, write
 
@@ -371,3 +372,20 @@ async def test_a_file_that_is_not_waited_for_is_told_in_the_copies_that_there_ar
         assert (stored.error, stored.durable, stored.wanted) == (None, 1, 3)
         [alone] = await put(ann, [Job("alone", lambda: FileSource(path))], PutOptions(wait=False, copies=0))
         assert (alone.error, alone.durable, alone.wanted) == (None, 1, 1)
+
+
+@pytest.mark.gate
+async def test_a_put_whose_head_was_published_unanswered_reports_all_copies(tmp_path, monkeypatch):
+    async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
+        ask, heads = ann.link.ask_on, []
+
+        async def lose_the_answer(session, message, reply):
+            answer = await ask(session, message, reply)
+            if isinstance(message, PublishHead):
+                heads.append(message)
+                raise LostConnectionError("The node went away.")
+            return answer
+
+        monkeypatch.setattr(ann.link, "ask_on", lose_the_answer)
+        stored = await ann.put(write(tmp_path / "a", noise(2000)), "a")
+    assert (stored.durable, stored.unchanged, len(heads)) == (2, False, 1)

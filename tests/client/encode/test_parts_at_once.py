@@ -14,7 +14,7 @@ from capsa.core.control.commands import Kept, Wanted
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, block_id
 
 
-class Home:
+class Home(Signer):
     """Takes every block, and finds two copies of the first part, then four of the second."""
 
     def __init__(self) -> None:
@@ -24,7 +24,7 @@ class Home:
     async def ask(self, message: object, answer: type[Kept | Wanted], payload: object = ()) -> Kept | Wanted:
         return answer(())
 
-    async def commit(self, number: int, items: Sequence[ClaimItem], elsewhere=(), *, wait: bool = True) -> list[int]:
+    async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> list[int]:
         if number == 0:
             await self._both_asked.wait()
             self._first_told.set()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
@@ -64,6 +65,7 @@ class FolderChanges:
         rule, clock = self._rule, self._connection.clock
         if rule.stdin_from or self.sources.unfinished or not is_folder(rule.folder):
             return
+        self.sources.borders_of(Path(rule.folder))  # raises if it is refused: a walk would only report a failed file
         doubtful = await self._read_cache() if trust_cache and not rule.retain else set()  # retention must be renewed
         scan = await self._scan_once(doubtful)
         for _ in range(0 if rule.before else _QUIET_WAITS_MAX):  # what a command has just written is complete

@@ -18,7 +18,6 @@ from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
 from capsa.api.members.rotation import newest_secret
-from capsa.client.batches import map_concurrently
 from capsa.client.members import read_roster
 from capsa.core.control.status import Probe, Probed
 from capsa.core.keys import OwnerKeys
@@ -26,7 +25,7 @@ from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card, parse_card
 from capsa.core.text.times import rfc3339
 from capsa.errors import UnknownKindError, UsageError
-from capsa.runtime import Clock, Lane
+from capsa.runtime import Clock, Lane, in_parallel
 from capsa.stores.ownership import write_file
 
 _TRIED_FILE: Final = "recovery.tried"
@@ -67,7 +66,7 @@ async def try_printed_card(connection: HomeConnection) -> str:
         return "outdated"
     others = [member for member in card.members if member.node != connection.home.node]
     probes = [Probe(address, member.node) for member in others for address in member.addresses]
-    found = await map_concurrently(lambda probe: connection.link.ask(probe, Probed), probes)
+    found = await in_parallel(lambda probe: connection.link.ask(probe, Probed), probes)
     return "reachable" if any(one.outcome == "expected" for one in found) else "unreachable"
 
 

@@ -17,7 +17,6 @@ from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, make_put_options
 from capsa.api.results import CopiedFile, FailedFile, File, Listing, RemovedFile, StoredFile, Version
 from capsa.api.view.guard import Guard, Look, Sight
-from capsa.client.batches import map_concurrently
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import UNPLACED, Change
 from capsa.core.access import DeniedError, Right
@@ -29,6 +28,7 @@ from capsa.core.files.names import check_new_key, nothing_under, prefix_spelling
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
 from capsa.errors import SurpriseError, UsageError
+from capsa.runtime import in_parallel
 
 _Stored = TypeVar("_Stored", StoredFile, CopiedFile)
 
@@ -207,4 +207,4 @@ async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: 
         keys.append(key)
     if not keys:
         raise nothing_under(key)
-    return await map_concurrently(hide_one, keys, LIST_MAX)
+    return await in_parallel(hide_one, keys, LIST_MAX)

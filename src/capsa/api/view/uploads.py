@@ -20,7 +20,6 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.view.objects import Condition, ObjectView
-from capsa.client.batches import map_concurrently
 from capsa.client.encode.intake import Content, Destination, Observer
 from capsa.client.files.media import HEAD_SIZE
 from capsa.core.access import DeniedError, Right
@@ -34,7 +33,7 @@ from capsa.core.files.pages import CHUNK_SIZE, INLINE_SIZE_MAX, BlockRef
 from capsa.core.files.uploads import NONCE_SIZE, PartRecord, R, UploadRecord, open_record, seal_record
 from capsa.core.ids import CLAIM_ID_SIZE, Buffer, ClaimId
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, from_os_error
-from capsa.runtime import Lane
+from capsa.runtime import Lane, in_parallel
 from capsa.stores.durable_files import sync_folder
 from capsa.stores.ownership import make_folder, write_file
 
@@ -301,7 +300,7 @@ async def _read_back(connection: HomeConnection, chunks: Sequence[BlockRef], tak
 
     for some in batched(chunks, BATCH_MAX):
         try:
-            blocks = await map_concurrently(lambda chunk: connection.link.fetch(chunk.id, chunk.length), some)
+            blocks = await in_parallel(lambda chunk: connection.link.fetch(chunk.id, chunk.length), some)
         except NotFoundError:  # the bin was emptied
             raise NoUploadError from None
         await connection.workers.run(Lane.CARE, open_all, some, blocks)

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.claim.signer import OpenClaim, PartBuilder
+from capsa.client.claim.signer import OpenClaim
 from capsa.client.commit.changes import Arrival
 from capsa.client.commit.folders import folders_around
 from capsa.client.commit.recorder import CatalogTransaction
@@ -65,6 +65,8 @@ class PendingRestore(Struct):
     error: CapsaError | None = None
     further: bool = False
     new_metadata: bool = False
+    root_size: int = 0
+    """The bytes of its only block, once that is at home."""
 
     @property
     def entry(self) -> VersionEntry:
@@ -234,7 +236,7 @@ class BinRestorer:
                     if not size:
                         one.lacks(BlockInfo(one.root, 0), lost=index in reply.lost)
                         continue
-                    one.claim.unsigned = [(one.root, size)]
+                    one.root_size = size
                     progress(one.version.size)
 
     async def _gather(self, one: PendingRestore, progress: Progress) -> None:
@@ -292,10 +294,10 @@ class BinRestorer:
     async def _claim_all(self, restoring: Sequence[PendingRestore], progress: Progress) -> list[PendingRestore]:
         """Bring versions home, and claim those that are whole; return these."""
         await self._gather_all(restoring, progress)
-        whole, parts = [one for one in restoring if one.error is None], PartBuilder(self._signer.commit)
+        whole, parts = [one for one in restoring if one.error is None], self._signer.committing()
         for one in whole:
-            if one.claim.unsigned:
-                await parts.add(one.claim, one.claim.unsigned)
+            if one.root_size:
+                await parts.add(one.claim, [(one.root, one.root_size)])
             else:
                 await parts.add_all(one.claim, blocks_of(one.version.cap, self._link.fetch, self._shape))
         await parts.finish()

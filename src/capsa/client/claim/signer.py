@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import TypeAlias
 
 from msgspec import Struct
@@ -89,7 +88,7 @@ class Signer:
 
     async def commit_all(self, claims: Sequence[OpenClaim], *, wait: bool = True) -> None:
         """Claim the unsigned blocks of many claims, which the home holds. Without `wait` it copies them afterwards."""
-        parts = PartBuilder(partial(self.commit, wait=wait))
+        parts = self.committing(wait=wait)
         for claim in claims:
             for blocks in batched(claim.unsigned, PART_BLOCKS_MAX):
                 await parts.add(claim, blocks)
@@ -106,13 +105,14 @@ class Signer:
         await self.commit_all([*dict.fromkeys(leads.values())], wait=wait)
         await self.commit_all(claims, wait=wait)
 
-    async def commit(
-        self, number: int, items: Sequence[ClaimItem], elsewhere: Sequence[int] = (), *, wait: bool = True
-    ) -> Sequence[int]:
+    async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> Sequence[int]:
         """Sign one part over blocks that the home holds; return the durable copies of each item."""
-        assert not elsewhere
         part = make_part(self._key, self._network, self._home, number, items)
         return (await self._link.ask(Commit(part.signed, wait), Committed)).durable
+
+    def committing(self, *, wait: bool = True) -> PartBuilder:
+        """Return a builder of parts over blocks that the home holds."""
+        return PartBuilder(lambda number, items, _: self.commit(number, items, wait=wait))
 
     def adopting(self, *, listed: bool) -> PartBuilder:
         """Return a builder of parts over blocks that are stored already, which are not sent again. See `Adopt`."""

@@ -56,14 +56,14 @@ class Change(Struct, frozen=True):
 
 
 class Changed(Struct, frozen=True):
-    """What was recorded: the `edit`, and the new `version`; `known_by` as in `HeadSpread`, None if no head was."""
+    """What was recorded: the `edit`, and the new `version`; `known_by` as in `HeadSpread`, None if unknown."""
 
     edit: Edit
     version: VersionEntry | None = None
     known_by: int | None = None
 
 
-class Commit:
+class ChangeSet:
     """One head for some changes of different keys. A new folder must come before the files in it."""
 
     def __init__(self, recorder: Recorder, changes: Sequence[Change]) -> None:
@@ -73,7 +73,7 @@ class Commit:
         """What was on its way when the node went away: it may have been published."""
         self.refused: dict[str, CapsaError] = {}
 
-    async def run(
+    async def publish(
         self, cargo: Callable[[Sequence[Change]], Cargo | None] = lambda changes: None, *, more_follow: bool = False
     ) -> dict[str, Changed]:
         """Return what was recorded, by key; the other keys are `refused`. Raises the errors of the node.
@@ -85,7 +85,7 @@ class Commit:
             changes = [change for change in self._changes if change.key not in self.refused]
             statuses = await _look_up(transaction.before, changes)
             if self._tried and all(_is_in(one, statuses[key].view) for key, one in self._tried.items()):
-                return self._tried, 1
+                return self._tried, None
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.key in self._tried]
             spread = await transaction.publish(cargo=cargo(accepted), more_follow=more_follow)

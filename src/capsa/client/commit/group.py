@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from msgspec.structs import replace
+
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
-from capsa.client.commit.changes import Arrival, Change, Changed, Commit, NoHolderError, is_alone
+from capsa.client.commit.changes import Arrival, Change, Changed, ChangeSet, NoHolderError, is_alone
 from capsa.client.commit.writer import Catalog
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import flat_task_group
@@ -98,19 +100,21 @@ class Group:
                 self._outcomes[change.key] = NoHolderError(change.key)
         if not (changes := self._undecided()):
             return
-        commit = Commit(self._recorder, changes)
+        commit = ChangeSet(self._recorder, changes)
         try:
-            changed = await commit.run(self._cargo_of, more_follow=self._more_follow)
+            changed = await commit.publish(self._cargo_of, more_follow=self._more_follow)
         finally:
             self._outcomes |= commit.refused
         for change in self._undecided():
-            self._note(change, changed[change.key])
+            self._conclude(change, changed[change.key])
 
     def _cargo_of(self, changes: Sequence[Change]) -> _Cargo | None:
         cargo = _Cargo(self._catalog, (change.arrival for change in changes))
         return cargo if cargo.arrivals else None
 
-    def _note(self, change: Change, changed: Changed) -> None:
+    def _conclude(self, change: Change, changed: Changed) -> None:
+        if change.arrival and changed.known_by is None:  # the node went away before it could say who has the head
+            changed = replace(changed, known_by=1)
         copies, known_by = self._recorder.owner.copies, changed.known_by
         alone = copies > 0 and _lacks_holder(change, known_by or 1)
         self._outcomes[change.key] = NoHolderError(change.key) if alone else changed

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
-from capsa.client.commit.changes import Arrival, Change, Commit
+from capsa.client.commit.changes import Arrival, Change, ChangeSet
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.copies.replication import ask_replication, do_all_answer, glance_at_summary
@@ -130,8 +130,8 @@ class Catalog:
         A key that holds other bytes, or that would be another's folder, fails with a `RefusedError`. If the node
         restarts meanwhile, all is repeated; existing blocks and claims are not sent again.
         """
-        commit = Commit(self.recorder, sorted(changes, key=lambda change: change.key))
-        changed = await commit.run()
+        commit = ChangeSet(self.recorder, sorted(changes, key=lambda change: change.key))
+        changed = await commit.publish()
         others = [one.edit.has_already for one in changed.values() if one.edit.has_already]  # another put was first
         kept = {one.key: one for one in await self.describe(others)}
         outcomes: list[tuple[Stored, VersionEntry | None]] = []

@@ -7,7 +7,6 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
-from capsa.client.batches import map_concurrently
 from capsa.client.copies.counts import VersionCopies, ask_copies, count_proven
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
@@ -16,6 +15,7 @@ from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.runtime import in_parallel
 
 Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
 """Make a request about some blocks whose reply is a `HoldersReply`."""
@@ -104,6 +104,6 @@ async def prove_remains(
     for proof in proofs:  # first the roots: to fetch one that no node has would wait for every silent node
         await add(proof, BlockId(proof.version.root))
     await ask()
-    await map_concurrently(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])
+    await in_parallel(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])
     await ask()
     return [proof.remains(home) for proof in proofs]

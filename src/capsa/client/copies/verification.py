@@ -10,7 +10,7 @@ from typing import Self, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.batches import abatched, map_concurrently
+from capsa.client.batches import abatched
 from capsa.client.copies.counts import BATCH_MAX, Holdings, VersionCopies, ask_copies, count_proven, is_own
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
@@ -24,6 +24,7 @@ from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+from capsa.runtime import in_parallel
 
 R = TypeVar("R")
 
@@ -82,7 +83,7 @@ async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: S
         for at, one in enumerate(versions)
     ]
     firsts = dict(zip(kinds, versions, strict=True))
-    results = dict(zip(firsts, await map_concurrently(work, firsts.values()), strict=True))
+    results = dict(zip(firsts, await in_parallel(work, firsts.values()), strict=True))
     return [results[kind] for kind in kinds]
 
 

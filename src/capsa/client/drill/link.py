@@ -8,7 +8,6 @@ from typing import NoReturn, TypeAlias, TypeVar, cast
 
 from msgspec.structs import replace
 
-from capsa.client.batches import map_concurrently
 from capsa.client.link import HomeLink
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control.catalog import DeviceReport, FetchElsewhere, Gather, Gathered, TellDevice
@@ -16,6 +15,7 @@ from capsa.core.control.commands import Heads
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Got, Message
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
+from capsa.runtime import in_parallel
 
 M = TypeVar("M", bound=Message)
 Turn: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
@@ -77,7 +77,7 @@ class DrillLink(HomeLink):
             except (NotFoundError, UnreachableError) as error:
                 missing[block] = isinstance(error, NotFoundError)
 
-        await map_concurrently(fetch, [block for block in blocks if block not in (self._proven or ())])
+        await in_parallel(fetch, [block for block in blocks if block not in (self._proven or ())])
         self.missing |= missing
         return missing
 

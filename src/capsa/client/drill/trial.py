@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.batches import abatched, map_concurrently
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.catalog.recovery import OWN_FILES, hear_elsewhere
@@ -35,6 +35,7 @@ from capsa.core.files.pages import CHUNK_SIZE, Kind, Root
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, format_id
 from capsa.core.text.times import rfc3339
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.runtime import in_parallel
 
 _NEW_COMPUTER: Final = NodeId(bytes(ID_SIZE))
 _MISSING: Final = (IntegrityError, NotFoundError, UnreachableError)
@@ -88,7 +89,7 @@ class Trial:
             try:
                 there = await self._read_catalog(known, all_answered=not silent)
                 async for some in abatched(self._choose(there, suspects), BATCH_MAX):
-                    await map_concurrently(self._check, some)
+                    await in_parallel(self._check, some)
                 await CopyVerifier(self._link).verify_versions(
                     self._lost[:BATCH_MAX]
                 )  # so that the node counts the loss

@@ -11,7 +11,7 @@ from functools import partial
 from types import TracebackType
 from typing import TypeVar
 
-from capsa.client.claim.signer import Block, OpenClaim, PartBuilder, Signer, SizedBlocks, in_messages
+from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, in_messages
 from capsa.client.encode.sealer import Chunk
 from capsa.client.link import HomeLink
 from capsa.core.batches import BATCH_MAX, pack
@@ -175,6 +175,6 @@ class Upload:
 
     async def _claim_part(self, blocks: SizedBlocks, sends: Sequence[asyncio.Task[None]]) -> None:
         await asyncio.gather(*sends)
-        parts = PartBuilder(partial(self._signer.commit, wait=self._wait))
+        parts = self._signer.committing(wait=self._wait)
         await parts.add(self._claim, blocks)
         await parts.finish()

@@ -87,7 +87,9 @@ class Order:
     async def versions(self, contents: Contents) -> AsyncIterator[VersionEntry]:
         """Yield the wanted versions as `selected` does."""
         async for version in selected(contents, self.selection):
-            self._names.learn(version)
+            if version.kind is Kind.FOLDER:
+                self._names.learn(version)
+                self._places.clear()  # they may have been found without its exact name
             if self.wanted(version):
                 yield version
 

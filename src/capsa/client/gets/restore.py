@@ -13,7 +13,6 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Final
 
-from capsa.client.batches import map_concurrently
 from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.batch import HARD_LINK, BatchWriter, PendingFile, RestoredName
 from capsa.client.gets.blocks import (
@@ -42,14 +41,15 @@ from capsa.errors import (
     RefusedError,
 )
 from capsa.net.rpc import RequestLimiter
-from capsa.runtime import Lane, Workers, concurrently, flat_task_group, loop_time, wait_uncancelled
+from capsa.runtime import Lane, Workers, concurrently, flat_task_group, in_parallel, loop_time, wait_uncancelled
 
 BUDGET: Final = 32 * 1024 * 1024
 """Bytes of all files under way. A large file counts with at most half of this, for its window of blocks."""
+_WEIGHT_MIN: Final = 4096
+"""Each file counts with at least so many bytes, for its bookkeeping."""
 _STREAM_WEIGHT_MIN: Final = 256 * 1024
 """A file that may be streamed counts with at least so many bytes, which bounds the number of open files."""
 FETCHES_AT_ONCE: Final = 128
-BATCHES_AT_ONCE: Final = 6
 BATCH_FILES: Final = 256
 _PACKS_AT_ONCE: Final = 8
 """How many packs with chunks are fetched at once for one batch."""
@@ -78,7 +78,7 @@ class Restorer:
         self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
         self._reader = FileReader(self._blocks, workers=workers, shape=shape)
         self._writer = BatchWriter(order, shape)
-        self._limiter = RequestLimiter(BATCHES_AT_ONCE, BUDGET)
+        self._limiter = RequestLimiter(FETCHES_AT_ONCE, BUDGET)
         self._unmade: list[VersionEntry] = []
         """The folders that are to be made before the next batch."""
         self._linked: dict[object, RestoredName] = {}
@@ -108,7 +108,8 @@ class Restorer:
         async with flat_task_group() as group:
             async for batch in self._in_batches(versions):
                 await self._make_folders()
-                weight = min(sum(map(self._weight, batch)), BUDGET // 2)
+                pack_size = batch[0].packing.pack_size if batch[0].packing else 0
+                weight = min(max(sum(map(self._weight, batch)), pack_size), BUDGET // 2)
                 await self._limiter.enter(weight)
                 if self._fatal:
                     break
@@ -123,7 +124,7 @@ class Restorer:
                 yield batch
 
     def _weight(self, version: VersionEntry) -> int:
-        return version.size if version.size <= self._shape.inline_max else max(version.size, _STREAM_WEIGHT_MIN)
+        return max(version.size, _WEIGHT_MIN if version.size <= self._shape.inline_max else _STREAM_WEIGHT_MIN)
 
     async def _restore_batch(self, versions: Sequence[VersionEntry], weight: int) -> None:
         waiting = self._pending(versions)
@@ -203,7 +204,7 @@ class Restorer:
             existing.close()
 
     async def _fetch(self, block: BlockId, size: int = 0) -> memoryview:
-        """Fetch a block. After a fatal error, the batches under way write only what they have already."""
+        """Fetch a block. After a fatal error, the batches under way write only the small files that they have."""
         async with self._fetching:
             if self._fatal:
                 raise self._fatal
@@ -249,12 +250,14 @@ class Restorer:
                 for file, entry in wanted:
                     file.error = file.error if file.pieces[entry] else error
 
-        await map_concurrently(cut, by_pack.values(), _PACKS_AT_ONCE)
+        await in_parallel(cut, by_pack.values(), _PACKS_AT_ONCE)
 
     async def _stream(self, file: PendingFile) -> None:
         assert file.part is not None
         assert file.root is not None
         try:
+            if self._fatal:
+                raise self._fatal
             await self._reader.fill(file.part, file.root, progress=self._order.progress)
         except CapsaError as error:
             file.error = error

@@ -68,6 +68,13 @@ async def _find_changed(catalog: Contents, indexes: Contents, seen: bytes) -> tu
     return files, leaves
 
 
+class _WholeLeaves(ListingPatch):
+    """Replaces leaves without reading them, so that one that has rotted cannot fail a publication."""
+
+    async def _to_replace(self, leaf: Place | None, span: KeyRange, changed: KeyRanges) -> list[KeyRange]:
+        return [span] if changed.within(span) or not self._is_at_cut else []
+
+
 class Publisher:
     """Publishes folders of this home's owner, one command at a time: the caller sees to that."""
 
@@ -174,13 +181,12 @@ class Publisher:
                     thumbnails, now_seen = {}, b""  # the next renewal looks again
                 yield [attach(entry, thumbnails.get(entry.digest)) for entry in entries]
 
-        # Whole leaves are replaced, so that one that has rotted is written again without being read.
         stale = (
             span
             for span, leaf in spans_of(leaves)
             if not leaf or leaf.child.page.id not in known or changed.within(span)
         )
-        root = await ListingPatch(self._recorder, contents, writer).apply(leaves, KeyRanges(stale), current)
+        root = await _WholeLeaves(self._recorder, contents, writer).apply(leaves, KeyRanges(stale), current)
         self._notes.write(
             note_name(self._recorder, f"published {key}"), b"" if root is None else encode(root) + now_seen
         )

@@ -158,6 +158,12 @@ def test_a_backup_of_a_subfolder_hides_no_change_from_the_backup_around_it(ann, 
     assert restored(ann)["sub/c"][0] == b"first"
 
 
+def test_a_folder_that_is_refused_gets_no_snapshot(ann):
+    write(ann.home, {"inner/file": "x"})
+    assert "belongs to a capsa home" in ann("backup", ann.home / "inner", "--as", "other", code=7).stderr
+    assert not ann.snapshots()
+
+
 def change_something(folder, chance):
     path = folder.joinpath(*chance.choices(["a", "a-b", "sub", "é"], k=chance.randint(1, 3)))
     for above in reversed(path.relative_to(folder).parents):
