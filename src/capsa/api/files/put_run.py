@@ -192,6 +192,9 @@ class PutRun:
                 yield PlannedFile(found.key, found.size, what, found.metadata_changed)
         while self._aside:
             yield self._aside.popleft()
+        if findings := self._sources.findings:
+            for folder in way.admitted_folders:
+                findings.note(folder, is_folder=True)
 
     def _result(self, stored: Stored) -> StoredDetails | FailedFile:
         begun = self._begun.pop(stored.key, None)
@@ -283,9 +286,18 @@ class WayMaker:
     @property
     def keys(self) -> set[str]:
         """Return the keys to put again, with the folders above: they may have been without files for a moment."""
-        made = {place for place, error in self._tried.items() if error is None}
-        above = {folder for place in made for folder in folders_of(place)}
-        return self._files | above | {folder for place, folder in self._folders if place in made}
+        above = {folder for place in self._cleared for folder in folders_of(place)}
+        return self._files | above | self.admitted_folders
+
+    @property
+    def admitted_folders(self) -> set[str]:
+        """Return the folders whose metadata was kept out by a key that has made way since."""
+        cleared = self._cleared
+        return {folder for place, folder in self._folders if place in cleared}
+
+    @property
+    def _cleared(self) -> set[str]:
+        return {place for place, error in self._tried.items() if error is None}
 
     async def left_of(self, key: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
         """Return why a file still cannot be stored, after other keys made way for it; None if it can.

@@ -95,6 +95,7 @@ class PutReport(Report):
         wait: bool = True,
         retain_until: int = 0,
         shut_out: bool = False,
+        dry_run: bool = False,
     ) -> None:
         """Begin; `serving` is whether the home's node goes on running, and `wait` and `retain_until` were asked for.
 
@@ -107,6 +108,7 @@ class PutReport(Report):
         if shut_out:
             self._later = "members refuse the others"
         self._many = many
+        self._moved = "would be moved to the bin" if dry_run else "moved to the bin"
         self._retain_until = retain_until
         self._retained_longer = 0
         self._began = time.monotonic()
@@ -137,9 +139,7 @@ class PutReport(Report):
                 self._skipped += 1
             case RemovedFile(key, versions):
                 self._document({"key": key, "binned": versions})
-                self._note(
-                    f"{one_line(key)}: moved to the bin, because a file became a folder or a folder became a file"
-                )
+                self._note(f"{one_line(key)}: {self._moved}, because a file became a folder or a folder became a file")
                 self._binned += 1
             case _:
                 self._add_planned(result)
@@ -196,7 +196,7 @@ class PutReport(Report):
         if not (planned.what == "unchanged" and self._many):
             self._say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
 
-    def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile | SkippedFile, *, dry_run: bool) -> None:
+    def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile | SkippedFile) -> None:
         """Print a snapshot that was made, or a file that is no longer at home: it leaves the view, or stays."""
         match result:
             case FailedFile(key, RefusedError() as error):
@@ -210,7 +210,7 @@ class PutReport(Report):
                 self._staying[what] = first, more + 1
             case RemovedFile(key, versions):
                 self._document({"key": key, "binned": versions, "gone": True})
-                self._say(f"{one_line(key)}: {'would be ' if dry_run else ''}moved to the bin, no longer at home")
+                self._say(f"{one_line(key)}: {self._moved}, no longer at home")
                 self._binned += 1
             case _:
                 from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one

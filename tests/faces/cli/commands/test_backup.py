@@ -6,6 +6,7 @@ import asyncio
 import os
 import shutil
 import tomllib
+from operator import itemgetter
 
 import pytest
 
@@ -68,6 +69,17 @@ def test_a_dry_run_counts_and_changes_nothing(ann):
     assert {line["key"]: line["what"] for line in lines[:-1]} == {"docs/b": "changed", "docs/new": "new"}
     assert [lines[-1]["backup"][name] for name in ("new", "changed", "gone")] == [1, 1, 1]
     assert (len(ann.snapshots()), read_settings(ann.home).keep, (ann.folder / "ran").exists()) == (1, None, False)
+
+
+@pytest.mark.full
+def test_a_dry_run_foresees_the_counts_where_files_and_folders_change_places(ann):
+    ann.backup()
+    (ann.docs / "a").unlink()
+    shutil.rmtree(ann.docs / "sub")
+    write(ann.docs, {"a/deeper/inside": "a", "sub": "sub"})
+    preview = ann("backup", "docs", "--dry-run")
+    counts = itemgetter("new", "changed", "gone", "failed")
+    assert counts(preview.last["backup"]) == counts(ann.backup()) == (2, 0, 2, 0)
 
 
 @pytest.mark.full

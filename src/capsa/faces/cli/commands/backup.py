@@ -184,7 +184,7 @@ async def _back_up(
 ) -> Exit:
     began, dry_run = time.monotonic(), how.get("dry_run", False)
     with Progress(screen, "backup", None, time.monotonic) as progress:
-        files = PutReport(screen, progress.clear, many=True, serving=connection.facts.serving)
+        files = PutReport(screen, progress.clear, many=True, serving=connection.facts.serving, dry_run=dry_run)
 
         def report(result: PutResult) -> None:
             if isinstance(result, StoredFile | FailedFile):

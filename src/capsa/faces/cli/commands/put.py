@@ -189,7 +189,7 @@ async def _put(
             async for result in finish_put(
                 connection, sources, snapshot=options.snapshot, mirror=mirror, dry_run=options.dry_run
             ):
-                report.add_afterwards(result, dry_run=options.dry_run)
+                report.add_afterwards(result)
         finally:
             report.sum_up()
         for warning in sources.exclusions.warnings:
@@ -223,6 +223,7 @@ async def _put_once(
             screen,
             progress.clear,
             many=options.recursive,
+            dry_run=dry_run,
             serving=facts.serving,
             wait=how.wait,
             retain_until=how.retain_until,
