@@ -82,7 +82,7 @@ def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revo
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [1498, 1346], ids=["of files", "of settings and of a snapshot"])
 def test_claims_that_were_lost_without_their_blocks_are_signed_again(seed):
-    with mock.patch.object(renewal, "make_part", wraps=renewal.make_part) as claim:
+    with mock.patch.object(renewal, "OpenClaim", wraps=renewal.OpenClaim) as claim:
         account = WORKLOADS[YEARS].live(draw_concurrent(seed))
     assert not account.invariant, account.found
     assert claim.called
