@@ -58,9 +58,11 @@ class _Systems:
     capsa: Capsa
     peers: Mapping[str, Peer]
 
-    def backup(self, source: Path) -> dict[str, Cost]:
+    def backup(self, source: Path, *options: str) -> dict[str, Cost]:
+        """Have each system back up a folder, capsa with some `options`."""
         os.sync()
-        return {"capsa": self.capsa.backup(source)} | {name: peer.backup(source) for name, peer in self.peers.items()}
+        ours = self.capsa.backup(source, *options)
+        return {"capsa": ours} | {name: peer.backup(source) for name, peer in self.peers.items()}
 
 
 @contextmanager
@@ -96,7 +98,7 @@ def tree(folder: Path, setup: Setup) -> Iterator[Row]:
         inputs.change_tree(source, 0)
         for copy in copies:
             (copy / "net").rename(copy / "network")
-        yield stored("tree, 1 % changed, a folder renamed", third := systems.backup(source), 2.5)
+        yield stored("tree, 1 % changed, a folder renamed", third := systems.backup(source, "--meant"), 2.5)
         yield cpu("tree, 1 % changed, a folder renamed", third)
 
         compacted = systems.capsa.compact()
@@ -288,7 +290,7 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     with capsa(folder / "year", place) as nodes:
         digests = []
         for night in nights():
-            nodes.run_backup(source)
+            nodes.run_backup(source, "--meant")
             digests.append(inputs.digest(source))
             if night % 7 == 6 or night == setup.nights - 1:
                 nodes.owner.home.run("--quiet", "forget", *_RULES)
@@ -304,7 +306,7 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     with capsa(folder / "fresh", place) as nodes:
         for night in nights():
             if night in kept:
-                nodes.run_backup(source)
+                nodes.run_backup(source, "--meant")
         needed = nodes.held()
     for what, (room, packs) in rooms.items():
         figures = {"capsa": room / 1e6, "needed": needed / 1e6}

@@ -84,17 +84,17 @@ class Capsa:
     owning: ExitStack
     snapshots: list[str] = field(default_factory=list)
 
-    def backup(self, source: Path) -> Cost:
+    def backup(self, source: Path, *options: str) -> Cost:
         """Back up a folder, and remember the snapshot's id."""
-        return self._measure(lambda: self.run_backup(source))
+        return self._measure(lambda: self.run_backup(source, *options))
 
     def command(self, *words: str) -> Cost:
         """Run any other command of the owner."""
         return self._measure(lambda: self.owner.home.run("--quiet", *words))
 
-    def run_backup(self, source: Path) -> Finished:
+    def run_backup(self, source: Path, *options: str) -> Finished:
         """Do the same without measuring."""
-        done = self.owner.home.run("--quiet", "backup", "--meant", source)
+        done = self.owner.home.run("--quiet", "backup", *options, source)
         self.snapshots.append(done.lines[-1]["snapshot"]["id"])
         return done
 
