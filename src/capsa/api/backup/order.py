@@ -56,7 +56,7 @@ class BackupOrder(Struct, frozen=True):
     rule: FolderRule
     policy: RunPolicy = MANUAL
     quiet_s: float = 0.0
-    """The run first waits a little for so many seconds without a change."""
+    """The seconds without a change that the run waits for before it reads the folder."""
     had: int = 0
     """How many files the folder had at the last run. If it is empty now, it is refused, also without a snapshot."""
     meant: bool = False

@@ -30,7 +30,7 @@ DAMAGED: Final = "The snapshot is damaged: no computer has a part of it. Back up
 _COPIES_S: Final = 120.0
 """How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
 _WAITING_SHARE: Final = 10
-"""At most one part in so many of the time between two runs is spent on that."""
+"""That wait is also limited to the time between two runs, divided by this number."""
 
 
 async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: PutSources) -> BackupSummary:

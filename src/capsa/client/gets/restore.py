@@ -46,9 +46,9 @@ from capsa.runtime import Lane, Workers, concurrently, flat_task_group, in_paral
 BUDGET: Final = 32 * 1024 * 1024
 """Bytes of all files under way. A large file counts with at most half of this, for its window of blocks."""
 _WEIGHT_MIN: Final = 4096
-"""Each file counts with at least so many bytes, for its bookkeeping."""
+"""The least number of bytes that a file counts for, because of its bookkeeping."""
 _STREAM_WEIGHT_MIN: Final = 256 * 1024
-"""A file that may be streamed counts with at least so many bytes, which bounds the number of open files."""
+"""The least number of bytes that a streamed file counts for. This bounds the number of open files."""
 FETCHES_AT_ONCE: Final = 128
 BATCH_FILES: Final = 256
 _PACKS_AT_ONCE: Final = 8
