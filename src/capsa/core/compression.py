@@ -22,6 +22,7 @@ _QUICK_LEVEL: Final = 3
 """It takes a third of the time, and 7 % more room. That pays for large files: a small one's time goes elsewhere."""
 _WINDOW_LOG_MAX: Final = 21
 """A frame may ask for a window of 2 MiB."""
+_DECOMPRESSION: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
 _SAVED_PERCENT_MIN: Final = 3
 _SAMPLE_SIZE: Final = 4096
 _SAMPLES: Final = 3
@@ -50,7 +51,7 @@ class Compressor:
 
 def decompress(frame: Buffer, size_max: int) -> bytes:
     """Return the bytes of exactly one frame; `FormatError` if it is malformed, or they are more than `size_max`."""
-    decompressor = zstd.ZstdDecompressor(options={zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX})
+    decompressor = zstd.ZstdDecompressor(options=_DECOMPRESSION)
     try:
         plain = decompressor.decompress(frame, max_length=size_max + 1)
     except zstd.ZstdError:

@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from capsa.core.batches import batched
 from capsa.core.ids import Buffer
 
 LARGE: Final = 256 * 1024
@@ -102,7 +101,8 @@ def _split(buffers: Sequence[Buffer], size: int) -> tuple[Sequence[Buffer], Sequ
 
 def _write_all(descriptor: int, offset: int, buffers: Sequence[Buffer], flags: int) -> int:
     """Write them; where they end."""
-    for rest in batched(buffers, _BUFFERS_MAX):
+    for start in range(0, len(buffers), _BUFFERS_MAX):
+        rest = list(buffers[start : start + _BUFFERS_MAX])
         while rest:
             written = _write(descriptor, offset, rest, flags)
             offset += written

@@ -87,7 +87,7 @@ async def test_a_tree_comes_back_and_a_repeat_changes_nothing(
     top = tmp_path / "not" / "there" / "t"
     assert tree_of(top) == expected
     assert {(outcome.error, outcome.unchanged) for outcome in outcomes.values()} == {(None, False)}
-    assert [outcomes[f"t/{name}"].path for name in expected] == [top / name for name in expected]
+    assert [str(outcomes[f"t/{name}"].place) for name in expected] == [f"t/{name}" for name in expected]
     modes = {name: stat.S_IMODE((top / name).stat().st_mode) for name in ("small", "a/large", "a/void")}
     assert modes == {"small": 0o600, "a/large": 0o755, "a/void": 0o750}
     assert {(top / name).lstat().st_mtime_ns for name in expected} == {MTIME_NS}

@@ -12,7 +12,7 @@ import pytest
 from capsa.client.gets import target_file
 from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.batch import finish_all
-from capsa.client.gets.target_file import OpenTarget, UnnamedFile, may_be_unnamed
+from capsa.client.gets.target_file import OpenFolder, OpenTarget, UnnamedFile, may_be_unnamed
 from capsa.errors import CapsaError, RefusedError
 
 NOON_NS = 1_700_000_000_123_456_789
@@ -28,7 +28,7 @@ def threads() -> Iterator[Executor]:
 def folder(tmp_path: Path) -> Iterator[int]:
     descriptor = os.open(tmp_path, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        UnnamedFile(tmp_path / "any", descriptor).close()
+        UnnamedFile(OpenFolder(tmp_path, descriptor, True), "any").close()
     except CapsaError:
         pytest.skip("The file system of the temporary folder has no files without names.")
     yield descriptor
@@ -37,7 +37,7 @@ def folder(tmp_path: Path) -> Iterator[int]:
 
 def begun(target: Path, folder: int, content: bytes) -> UnnamedFile:
     """A file with its content, time and mode, which still has no name."""
-    file = UnnamedFile(target, folder)
+    file = UnnamedFile(OpenFolder(target.parent, folder, True), target.name)
     file.write(content)
     file.dress(Outfit(NOON_NS, 0o640))
     return file
@@ -47,6 +47,8 @@ def test_files_have_no_name_until_they_are_whole(tmp_path: Path, folder: int, th
     files = [begun(tmp_path / name, folder, name.encode()) for name in "abc"]
     assert list(tmp_path.iterdir()) == []
     assert finish_all(files, threads) == [None] * 3
+    for file in files:
+        file.close()
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"a": b"a", "b": b"b", "c": b"c"}
     found = (tmp_path / "a").stat()
     assert (found.st_mtime_ns, found.st_mode & 0o7777) == (NOON_NS, 0o640)

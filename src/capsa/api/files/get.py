@@ -45,7 +45,7 @@ class FetchedDetails(FetchedFile, frozen=True):
     A folder with files comes only for what it is `lacking`, and not `is_counted`.
     """
 
-    place: Path = Path()
+    place: str = ""
     kind: str = ""
     seconds: float = 0.0
     is_counted: bool = True
@@ -188,6 +188,7 @@ async def get_folder(
     # No task group: the caller may take each item in a task of its own.
     restoring = asyncio.create_task(restorer.restore(versions))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
+    as_given, absolute = _prefixes_of(target)
     found = not is_first or compared is not None
     try:
         while (restored := await done.get()) is not None:
@@ -199,7 +200,7 @@ async def get_folder(
                 await prefetcher.settle(restored.version)
             if origins:
                 await origins.add(restored)
-            yield _result_of(restored)
+            yield _result_of(restored, as_given, absolute)
         if origins:
             await origins.flush()
         await restoring
@@ -221,19 +222,24 @@ async def _open_origins(connection: HomeConnection, shown: Contents, order: Orde
     return RestoredOrigins(journal, current, order, connection.home.node, connection.workers)
 
 
-def _result_of(restored: Restored) -> FetchedDetails | FailedFile:
-    version, path = restored.version, restored.path
+def _prefixes_of(folder: Path) -> list[str]:
+    """Return how paths in a folder begin, as given and absolute. Joining text costs far less than joining paths."""
+    return [str(path / "name").removesuffix("name") for path in (folder, folder.absolute())]
+
+
+def _result_of(restored: Restored, as_given: str, absolute: str) -> FetchedDetails | FailedFile:
+    version, place = restored.version, str(restored.place)
     if restored.error is not None:
         return FailedFile(version.key, restored.error)
-    assert path is not None
+    assert restored.place is not None
     return FetchedDetails(
         version.key,
-        str(path.absolute()),
+        absolute + place,
         version.size,
         version.media_type,
         restored.unchanged,
         restored.lacking,
-        place=path,
+        place=as_given + place,
         kind=version.kind.name.lower(),
         seconds=round(restored.seconds, 3),
         is_counted=not version.is_folder_metadata,

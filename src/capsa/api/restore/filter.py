@@ -24,7 +24,7 @@ class RestoreFilter:
     """Call `locate` and `survey` first. A pattern that matches a folder matches all that is in it."""
 
     def __init__(self, key: str, options: Mapping[str, Any]) -> None:
-        self._key = self._origin = key
+        self.key = self._origin = key
         self._include, self._exclude = (
             [value] if isinstance(value := options.get(name) or (), str) else [*value]
             for name in ("include", "exclude")
@@ -50,7 +50,7 @@ class RestoreFilter:
     async def survey(self, contents: Contents) -> None:
         """Count what is wanted."""
         self.entries = self.files = self.size = 0
-        async for version in selected(contents, Selection(self._key)):
+        async for version in selected(contents, Selection(self.key)):
             if not self.name or self.admits(full_key(version), is_folder=version.kind is Kind.FOLDER):
                 self.entries += 1
                 self.files += not version.is_folder_metadata
@@ -78,17 +78,17 @@ class RestoreFilter:
 
     def may_concern(self, key: str) -> bool:
         """Whether a file or a folder with unknown content may hold something that is to be restored."""
-        if not lies_in(key, self._key):
-            return lies_in(self._key, key)
+        if not lies_in(key, self.key):
+            return lies_in(self.key, key)
         if key in self._unwanted_files or self._matches(self._excluding, key, is_folder=True):
             return False
-        path = plain(key[len(self._key) :]) + SEPARATOR
+        path = plain(key[len(self.key) :]) + SEPARATOR
         return not self._include or any(path.startswith(start) or start.startswith(path) for start in self._starts)
 
     def _matches(self, rules: Rules, key: str, *, is_folder: bool) -> bool:
-        if not rules.has_patterns or (key == self._key and is_folder):
+        if not rules.has_patterns or (key == self.key and is_folder):
             return False
-        path = plain(key[len(self._key) + 1 :] or last_part(key))
+        path = plain(key[len(self.key) + 1 :] or last_part(key))
         found = [rules.exclude(folder, is_folder=True) for folder in folders_of(path)]
         return rules.exclude(path, is_folder=is_folder) or any(found)
 
@@ -96,7 +96,7 @@ class RestoreFilter:
         """Yield each pattern, and what it means if it begins with the restored key or the original path."""
         for pattern in patterns:
             yield pattern
-            for top in dict.fromkeys((self._key, self._origin)):
+            for top in dict.fromkeys((self.key, self._origin)):
                 if lies_in(pattern, top) and (rest := pattern[len(top) :]).strip(SEPARATOR):
                     yield rest
 

@@ -20,6 +20,7 @@ from capsa.api.snapshots.point_in_time import When, look_back
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.order import Order, selected
+from capsa.client.listings.pages import fetch_all_pages
 from capsa.client.listings.snapshots import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_key
@@ -27,6 +28,8 @@ from capsa.core.files.filenames import plain
 from capsa.core.files.names import lies_in, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
+from capsa.core.snapshots.listing import LISTING
+from capsa.core.snapshots.record import SnapshotRecord
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_snapshot, shows
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
@@ -227,9 +230,12 @@ async def _look_back(
 
 
 async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: RestoreFilter) -> None:
-    """Read the whole list of files, so that the node has every page. Of a damaged list, take what is left."""
+    """Count the files, and have the node fetch every page of their list. Of a damaged list, take what is left."""
     try:
-        await chosen.survey(backup.contents)
+        if (whole := _whole_snapshot(backup, chosen)) and await fetch_all_pages(connection.link, whole.listing):
+            chosen.entries, chosen.files, chosen.size = whole.files, whole.files, whole.size
+        else:
+            await chosen.survey(backup.contents)
     except (IntegrityError, NotFoundError):
         if backup.snapshot is None:
             raise
@@ -238,6 +244,15 @@ async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: Rest
         await chosen.survey(backup.contents)
         if not chosen.entries:
             raise
+
+
+def _whole_snapshot(backup: ChosenBackup, chosen: RestoreFilter) -> SnapshotRecord | None:
+    """Return the record of the snapshot if exactly its files are restored: it has their number and size."""
+    if backup.snapshot is None or backup.later or chosen.name:
+        return None
+    record = backup.snapshot.record
+    is_whole = record.prefix == chosen.key and backup.contents.roots == {LISTING: record.listing}
+    return record if is_whole and record.files else None
 
 
 def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary) -> None:

@@ -41,6 +41,8 @@ class AttributeRules(Struct, frozen=True):
     numeric_ids: bool = False
     privileged: bool = False
     accounts: Accounts = field(default_factory=Accounts)
+    user: int = field(default_factory=os.geteuid)
+    """The number of the user who restores."""
 
     def number_of(self, tag: Tag, account: Account) -> int | None:
         """Return the number that a user or group has here; None if it has none."""
@@ -64,6 +66,14 @@ class Outfit(Struct):
         """Whether the file had holes."""
         return self.attributes is not None and self.attributes.extras.sparse
 
+    @property
+    def mode_of_unnamed(self) -> int:
+        """Return the mode for creating a file that nobody can open yet: its final one, which saves changing it."""
+        stored, rules = self.attributes, self.rules
+        if stored is None or rules is None or rules.number_of(Tag.USER, stored.user) != rules.user:
+            return stat.S_IRUSR | stat.S_IWUSR  # the mode of a file that was given away may be impossible to correct
+        return stored.mode & MODE_MAX
+
     def put_on(self, target: Target, *, permissions: bool = True) -> None:
         """Set the time and, with `permissions`, all else; a link at a path is not followed. Raises `OSError`."""
         if permissions and self.attributes is not None and self.rules is not None:
@@ -80,6 +90,9 @@ class Outfit(Struct):
         """Set the owner first, which ends setuid and capabilities; and the mode last, which an ACL changes."""
         found, mode = _status(target), stat.S_IMODE(stored.mode)
         user, group = rules.number_of(Tag.USER, stored.user), rules.number_of(Tag.GROUP, stored.group)
+        is_same = (user, group, mode) == (found.st_uid, found.st_gid, stat.S_IMODE(found.st_mode))
+        if is_same and stored.rare is None and not list_extended(target):
+            return
         has_user = user == found.st_uid or (user is not None and _set_owner(target, user, -1))
         has_group = group == found.st_gid or (group is not None and _set_owner(target, -1, group))
         had = found.st_mode if (user, group) == (found.st_uid, found.st_gid) else 0

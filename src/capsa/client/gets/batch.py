@@ -6,10 +6,8 @@ import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import suppress
-from functools import partial
 from itertools import chain
-from pathlib import Path
-from typing import Final
+from typing import Final, TypeVarTuple
 
 from blake3 import blake3
 from msgspec import Struct
@@ -18,7 +16,15 @@ from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.order import Order
 from capsa.client.gets.reader import check_digest, check_root
-from capsa.client.gets.target_file import OpenTarget, PartFile, UnnamedFile, may_be_unnamed, part_name
+from capsa.client.gets.target_file import (
+    OpenFolder,
+    OpenTarget,
+    PartFile,
+    UnnamedFile,
+    may_be_unnamed,
+    part_name,
+    sync_names,
+)
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -27,8 +33,9 @@ from capsa.core.files.long_keys import is_deep
 from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.core.ids import BlockId
-from capsa.errors import CapsaError, IntegrityError, RefusedError
+from capsa.errors import CapsaError, IntegrityError, RefusedError, from_os_error
 
+Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
 _SYNCS_AT_ONCE: Final = 4
 """Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""
@@ -48,7 +55,6 @@ class PendingFile(Struct):
 
     version: VersionEntry
     place: RestorePath
-    path: Path
     outfit: Outfit
     first: RestoredName | None = None
     """The restored file of which it is to become a hard link."""
@@ -79,7 +85,9 @@ class BatchWriter:
 
     def look_all(self, files: Sequence[PendingFile]) -> None:
         """Find out what is in the places of the files. Long files are left for the caller to compare."""
-        _for_each(files, self._look)
+        places = {file.place.folders: file.place for file in files}
+        new = {folders for folders, place in places.items() if self.tree.is_new(place)}
+        _for_each((file for file in files if file.place.folders not in new), self._look)
 
     def open_all(self, files: Sequence[PendingFile], blocks: Mapping[BlockId, memoryview]) -> None:
         """Decrypt the root pages in these blocks, make hard links, and prepare the other files for their content."""
@@ -125,7 +133,7 @@ class BatchWriter:
 
     def _look(self, file: PendingFile) -> None:
         version, compared = file.version, self._order.compared
-        if version.kind is Kind.FILE and not _is_special(file) and not self.tree.is_new(file.place):
+        if version.kind is Kind.FILE and not _is_special(file):
             same_before = compared.since_ns if compared and version.key in compared.same else 0
             overwrite = self._order.may_replace(version.key)
             file.there = look(self.tree, file.place, version, overwrite=overwrite, same_before=same_before)
@@ -145,7 +153,7 @@ class BatchWriter:
             file.pieces = dict.fromkeys(root.entries)
         else:
             folder = self.tree.open(file.place.folders, make=True)
-            file.part = PartFile(file.path, version.root, overwrite=file.there is Existence.OTHER, folder=folder)
+            file.part = self._open_part(file, folder)
             file.part.sparse = file.outfit.is_sparse
 
     def _make_hard_link(self, file: PendingFile, first: RestoredName) -> None:
@@ -162,23 +170,37 @@ class BatchWriter:
             file.outfit.lacking += first.lacking
 
     def _commit(self, files: Sequence[PendingFile]) -> None:
-        written: list[tuple[PendingFile, OpenTarget]] = []
+        folders: dict[tuple[str, ...], OpenFolder] = {}
+        opened: list[tuple[PendingFile, OpenTarget]] = []
 
-        def make(file: PendingFile) -> None:
+        def begin(file: PendingFile) -> None:
             if file.first is None and not self._make_without_content(file):
-                written.append((file, self._write(file)))
+                if (names := file.place.folders) not in folders:
+                    folders[names] = self._open_folder(file.place)
+                opened.append((file, file.part or self._create(file, folders[names])))
 
-        _for_each(files, make)
-        for (file, target), failure in zip(
-            written, finish_all([one for _, one in written], self._threads), strict=True
-        ):
-            file.is_new, file.error = True, failure
-            target.close()
-            if isinstance(failure, RefusedError):  # a name that differs only in case has a better explanation
-                file.error = _failure(partial(self.tree.find, file.place)) or failure
+        try:
+            _for_each(files, begin)
+            self._finish(opened)
+            _sync_folders(folders, [file for file, _ in opened])
+        finally:
+            for _, target in opened:
+                target.close()
+            for folder in folders.values():
+                os.close(folder.descriptor)
         if (failure := _failure(self.tree.sync)) is not None:
             for file in files:
                 file.error = file.error or failure
+
+    def _finish(self, opened: Sequence[tuple[PendingFile, OpenTarget]]) -> None:
+        """Write, sync and name open files."""
+        for file, target in opened:
+            file.error = _failure(_fill, target, file)
+        written = [(file, target) for file, target in opened if file.error is None]
+        for (file, _), failure in zip(written, finish_all([one for _, one in written], self._threads), strict=True):
+            file.is_new, file.error = True, failure
+            if isinstance(failure, RefusedError):  # a name that differs only in case has a better explanation
+                file.error = _failure(self.tree.find, file.place) or failure
 
     def _make_without_content(self, file: PendingFile) -> bool:
         """Renew a file that is there, or make a link, a folder or a special file; return False for any other file."""
@@ -198,32 +220,50 @@ class BatchWriter:
             return False
         return True
 
-    def _write(self, file: PendingFile) -> OpenTarget:
-        """Return the open file with its content, time and permissions."""
-        target = file.part or self._create(file)
+    def _open_folder(self, place: RestorePath) -> OpenFolder:
+        """Open the folder of a place; the caller closes it."""
+        descriptor, path = self.tree.open(place.folders, make=True), self.tree.path_of(place).parent
         try:
-            target.sparse = file.outfit.is_sparse
-            for chunk in file.content:
-                target.write(chunk)
-            target.dress(file.outfit)
-        except BaseException:
-            target.close()
-            raise
-        return target
+            return OpenFolder(path, os.dup(descriptor), may_be_unnamed(descriptor), self.tree.is_new(place))
+        except OSError as error:
+            raise from_os_error(error, f"{path} cannot be written") from error
 
-    def _create(self, file: PendingFile) -> OpenTarget:
-        folder, overwrite = self.tree.open(file.place.folders, make=True), file.there is Existence.OTHER
-        if not (overwrite or self._has_part_file(file, folder)) and may_be_unnamed(folder):
-            return UnnamedFile(file.path, folder)
-        part = PartFile(file.path, file.version.root, overwrite=overwrite, folder=folder)
+    def _create(self, file: PendingFile, folder: OpenFolder) -> OpenTarget:
+        if folder.has_unnamed_files and file.there is not Existence.OTHER and not _has_part_file(file, folder):
+            return UnnamedFile(folder, file.place.name, file.outfit.mode_of_unnamed)
+        part = self._open_part(file, folder.descriptor)
         part.truncate(0)
         return part
 
-    def _has_part_file(self, file: PendingFile, folder: int) -> bool:
-        """Whether an earlier restore has left one."""
-        if self.tree.is_new(file.place):
-            return False
-        return os.access(part_name(file.place.name, file.version.root), os.F_OK, dir_fd=folder, follow_symlinks=False)
+    def _open_part(self, file: PendingFile, folder: int) -> PartFile:
+        path = self.tree.path_of(file.place)
+        return PartFile(path, file.version.root, overwrite=file.there is Existence.OTHER, folder=folder)
+
+
+def _has_part_file(file: PendingFile, folder: OpenFolder) -> bool:
+    """Whether an earlier restore has left one."""
+    if folder.is_new:
+        return False
+    name = part_name(file.place.name, file.version.root)
+    return os.access(name, os.F_OK, dir_fd=folder.descriptor, follow_symlinks=False)
+
+
+def _fill(target: OpenTarget, file: PendingFile) -> None:
+    """Give an open file its content, time and permissions."""
+    target.sparse = file.outfit.is_sparse
+    for chunk in file.content:
+        target.write(chunk)
+    target.dress(file.outfit)
+
+
+def _sync_folders(folders: Mapping[tuple[str, ...], OpenFolder], files: Sequence[PendingFile]) -> None:
+    """Make the new names durable; the files of a folder that cannot be synced fail."""
+    for names, folder in folders.items():
+        try:
+            sync_names(folder.descriptor)
+        except OSError as error:
+            for file in (one for one in files if one.place.folders == names):
+                file.error = file.error or from_os_error(error, f"{folder.path / file.place.name} cannot be written")
 
 
 def _for_each(files: Iterable[PendingFile], step: Callable[[PendingFile], None]) -> None:
@@ -253,32 +293,21 @@ def _decrypt(file: PendingFile) -> None:
 
 
 def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaError | None]:
-    """Make files with their times durable under their names, and close them; return None or the error for each.
+    """Sync files with their times, then give them their names; return None or the error for each.
 
-    Many cost little more than one: the bytes of all are synced at once, and each folder once.
+    Many cost little more than one, since the bytes of all are synced at once. The caller syncs their folders.
     """
     for file in files:
         file.start_writing()
     # In parallel: each sync flushes the disk's cache, and one flush serves all that wait for it.
     shares = batched(files, -(-len(files) // _SYNCS_AT_ONCE))
-    outcomes = list(chain.from_iterable(threads.map(lambda some: [_failure(one.sync) for one in some], shares)))
-    folders: dict[tuple[int, int], CapsaError | None] = {}
-    for index, file in enumerate(files):
-        if outcomes[index] is None:
-            outcomes[index] = _failure(file.take_name)
-    for index, file in enumerate(files):
-        if outcomes[index] is None:
-            folder = file.folder_identity
-            if folder not in folders:
-                folders[folder] = _failure(file.sync_folder)
-            outcomes[index] = folders[folder]
-            file.close()
-    return outcomes
+    synced = list(chain.from_iterable(threads.map(lambda some: [_failure(one.sync) for one in some], shares)))
+    return [failure or _failure(file.take_name) for file, failure in zip(files, synced, strict=True)]
 
 
-def _failure(step: Callable[[], object]) -> CapsaError | None:
+def _failure(step: Callable[[*Arguments], object], *arguments: *Arguments) -> CapsaError | None:
     try:
-        step()
+        step(*arguments)
     except CapsaError as error:
         return error
     return None

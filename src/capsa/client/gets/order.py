@@ -43,7 +43,7 @@ class Restored(Struct, frozen=True):
     """
 
     version: VersionEntry
-    path: Path | None = None
+    place: RestorePath | None = None
     unchanged: bool = False
     seconds: float = 0.0
     error: CapsaError | None = None

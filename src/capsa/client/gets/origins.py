@@ -9,7 +9,6 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
-from pathlib import Path
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -20,6 +19,7 @@ from capsa.client.gets.order import Order, Restored, selected
 from capsa.client.scan.mounts import Mounts
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.restore_paths import RestorePath
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError
@@ -36,7 +36,7 @@ class RestoredOrigins:
         self._order = order
         self._home = home
         self._workers = workers
-        self._waiting: list[tuple[VersionEntry, Path]] = []
+        self._waiting: list[tuple[VersionEntry, RestorePath]] = []
 
     async def begin(self) -> None:
         """Forget that the files were here before: else those that an interrupted restore leaves out would seem deleted.
@@ -47,20 +47,18 @@ class RestoredOrigins:
         wanted = (one.key async for one in versions if self._counts(one) and self._order.wanted(one))
         with suppress(CapsaError):
             async for keys in abatched(wanted, LIST_MAX):
-                files: list[tuple[VersionEntry, Path]] = []
+                files: list[tuple[VersionEntry, RestorePath]] = []
                 for view in (await self._current.look_up_all(keys)).values():
                     with suppress(CapsaError):  # a name that cannot be restored
                         place = self._order.place(view.versions[0])
-                        files += [
-                            (one, self._order.target.joinpath(*place.folders, place.name)) for one in view.versions
-                        ]
+                        files += [(one, place) for one in view.versions]
                 for some in batched(await self._workers.run(Lane.SEAL, self._origins, files), LIST_MAX):
                     await self._journal.forget_origins(some)
 
     async def add(self, restored: Restored) -> None:
         """Note a file that was restored, or was there already."""
-        if restored.error is None and restored.path and self._counts(restored.version):
-            self._waiting.append((restored.version, restored.path))
+        if restored.error is None and restored.place and self._counts(restored.version):
+            self._waiting.append((restored.version, restored.place))
         if len(self._waiting) == LIST_MAX:
             await self.flush()
 
@@ -71,20 +69,19 @@ class RestoredOrigins:
             views = await self._current.look_up_all(one.key for one, _ in restored)
             others = {key: view.versions for key, view in views.items() if view.current and self._counts(view.current)}
             # Compare by content: the file may have been removed since the snapshot, and stored again unchanged.
-            same = ((_counterpart(one, others.get(one.key, ())), path) for one, path in restored)
-            listed = [(version, path) for version, path in same if version]
+            same = ((_counterpart(one, others.get(one.key, ())), place) for one, place in restored)
+            listed = [(version, place) for version, place in same if version]
             if listed:
                 await self._journal.note_restored(await self._workers.run(Lane.SEAL, self._origins, listed))
 
     def _counts(self, version: VersionEntry) -> bool:
         return version.dot.device != self._home and not version.is_folder_metadata
 
-    def _origins(self, restored: Sequence[tuple[VersionEntry, Path]]) -> list[Origin]:
+    def _origins(self, restored: Sequence[tuple[VersionEntry, RestorePath]]) -> list[Origin]:
         place_below = cache(Mounts(os.fspath(self._order.target)).place_below)
-        top = len(self._order.target.parts)
         return [
-            Origin(one.key, version_id(one), place_below(path.parts[top:-1]).text_of(part_of(path.name)))
-            for one, path in restored
+            Origin(one.key, version_id(one), place_below(place.folders).text_of(part_of(place.name)))
+            for one, place in restored
         ]
 
 

@@ -29,7 +29,8 @@ from capsa.client.gets.target_tree import ExistingFile
 from capsa.core.batches import batched
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.notes import read_attributes
+from capsa.core.catalog.notes import attributes_of, read_attributes
+from capsa.core.files.attributes import Attributes
 from capsa.core.files.packs import cut_out
 from capsa.core.files.pages import DEFAULT_SHAPE, Kind, PieceRef, Shape
 from capsa.core.ids import BlockId
@@ -143,17 +144,16 @@ class Restorer:
 
     def _pending(self, versions: Iterable[VersionEntry]) -> list[PendingFile]:
         """Return versions with their places; report those that can have none."""
-        order, files = self._order, []
+        order, files, parsed = self._order, [], dict[bytes, Attributes | None]()
         for version in versions:
             try:
                 place = order.place(version)
             except CapsaError as error:
                 order.report(Restored(version, error=error))
                 continue
-            outfit = Outfit(
-                version.mtime_ns, 0, read_attributes(version) if order.attributes else None, order.attributes
-            )
-            files.append(PendingFile(version, place, self._writer.tree.path_of(place), outfit))
+            if (encoded := attributes_of(version)) not in parsed:  # most neighbours have the same
+                parsed[encoded] = read_attributes(version) if order.attributes else None
+            files.append(PendingFile(version, place, Outfit(version.mtime_ns, 0, parsed[encoded], order.attributes)))
         return files
 
     def _reserve(self, files: Sequence[PendingFile]) -> tuple[list[PendingFile], list[PendingFile], set[object]]:
@@ -269,10 +269,10 @@ class Restorer:
             if file.error is not None:
                 self._note_error(file.error)
                 if file.error is not self._fatal or file.error is not reported:  # it may stop the whole batch
-                    self._order.report(Restored(file.version, file.path, error=(reported := file.error)))
+                    self._order.report(Restored(file.version, file.place, error=(reported := file.error)))
                 continue
             lacking = tuple(file.outfit.lacking)
-            self._order.report(Restored(file.version, file.path, not file.is_new, seconds, lacking=lacking))
+            self._order.report(Restored(file.version, file.place, not file.is_new, seconds, lacking=lacking))
             if identity := _identity_of(file):
                 self._linked[identity] = RestoredName(file.place, [what for what in lacking if what != HARD_LINK])
 
@@ -317,7 +317,7 @@ class Restorer:
             elif folder.error is not None:
                 self._order.report(Restored(folder.version, error=folder.error))
             elif folder.outfit.lacking:
-                self._order.report(Restored(folder.version, folder.path, lacking=tuple(folder.outfit.lacking)))
+                self._order.report(Restored(folder.version, folder.place, lacking=tuple(folder.outfit.lacking)))
 
 
 class _Passes:

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from blake3 import blake3
+from msgspec import Struct
 
 from capsa.client.files.disk_paths import hint_on_name
 from capsa.client.files.mount_table import read_mounts
@@ -40,23 +41,41 @@ _SAFE: Final = {"ext4", "xfs", "tmpfs"}
 """File systems on which bytes synced before the file has a name last. Btrfs may lose them, and ZFS is slow."""
 
 
-class OpenTarget(ABC):
-    """An open file that will be named `target`, and its open folder."""
+class OpenFolder(Struct, frozen=True):
+    """A folder in which several files are being written."""
 
-    _target: Path
+    path: Path
+    """For messages only."""
+    descriptor: int
+    has_unnamed_files: bool
+    """Whether new files in it may be `UnnamedFile`s."""
+    is_new: bool = False
+    """Whether the restore has made it, so that it has no part files."""
+
+
+class OpenTarget(ABC):
+    """An open file that will take the name of its target."""
+
     _descriptor = -1
-    _folder = -1
     _size = 0
     _synced = 0
     """Bytes that are known to be on the disk."""
     sparse = False
     """Whether blocks of zeros become holes."""
 
+    @property
+    @abstractmethod
+    def target(self) -> Path:
+        """Return the path that it will have."""
+
     def write(self, data: Buffer) -> None:
         """Append verified bytes; `NoSpaceError` on a full disk keeps what was written before."""
         try:
-            for start, stop in _without_zeros(bytes(data)) if self.sparse else ((0, len(data)),):
-                write_at(self._descriptor, self._size + start, [memoryview(data)[start:stop]])
+            if self.sparse:
+                for start, stop in _without_zeros(bytes(data)):
+                    write_at(self._descriptor, self._size + start, [memoryview(data)[start:stop]])
+            else:
+                write_at(self._descriptor, self._size, [data])
         except OSError as error:
             raise self._failed(error) from error
         self._size += len(data)
@@ -90,33 +109,19 @@ class OpenTarget(ABC):
 
     @abstractmethod
     def take_name(self) -> None:
-        """Give it the target's name; durable after `sync_folder`.
+        """Give it the target's name; that is durable once its folder is synced.
 
         Raises `RefusedError` if the target exists now and may not be overwritten.
         """
 
-    @property
-    def folder_identity(self) -> tuple[int, int]:
-        """Return device and inode of the target's folder."""
-        found = os.fstat(self._folder)
-        return found.st_dev, found.st_ino
-
-    def sync_folder(self) -> None:
-        """Sync the names in the target's folder to the disk."""
-        try:
-            sync_names(self._folder)
-        except OSError as error:
-            raise self._failed(error) from error
-
     def close(self) -> None:
-        """Close file and folder; a repeat does nothing."""
-        for descriptor in (self._descriptor, self._folder):
-            if descriptor >= 0:
-                os.close(descriptor)
-        self._descriptor = self._folder = -1
+        """Close it; a repeat does nothing."""
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+        self._descriptor = -1
 
     def _failed(self, error: OSError, path: Path | None = None) -> CapsaError:
-        path = path or self._target
+        path = path or self.target
         if error.errno == errno.ENOENT and not path.parent.is_dir():
             return NotFoundError(f"There is no folder {path.parent}.", "Create it first, or choose another with -o.")
         if error.errno == errno.EEXIST:
@@ -189,6 +194,7 @@ class PartFile(OpenTarget):
         has its name; `NotFoundError` if there is no folder.
         """
         self._target = target
+        self._folder = -1
         self._overwrite = overwrite
         self.path = part_path(target, root, tag)
         self._name = self.path.name
@@ -203,6 +209,10 @@ class PartFile(OpenTarget):
         except BaseException:
             self.close()
             raise
+
+    @property
+    def target(self) -> Path:
+        return self._target
 
     @property
     def size(self) -> int:
@@ -260,7 +270,10 @@ class PartFile(OpenTarget):
         self.dress(Outfit(mtime_ns, mode))
         self.sync()
         self.take_name()
-        self.sync_folder()
+        try:
+            sync_names(self._folder)
+        except OSError as error:
+            raise self._failed(error) from error
         self.close()
 
     def discard(self) -> None:
@@ -274,6 +287,9 @@ class PartFile(OpenTarget):
         if self._descriptor >= 0:
             self._remove_empty()
         super().close()
+        if self._folder >= 0:
+            os.close(self._folder)
+        self._folder = -1
 
     def _remove_empty(self) -> None:
         """Remove the part file if it is empty, unless another get has its name by now."""
@@ -378,19 +394,22 @@ class UnnamedFile(OpenTarget):
     It has no name until it is complete and durable, so that a crash leaves nothing behind (open(2), O_TMPFILE).
     """
 
-    def __init__(self, target: Path, folder: int) -> None:
-        """Open a file in `folder`, a descriptor of the target's folder for which `may_be_unnamed` is true."""
-        self._target = target
+    def __init__(self, folder: OpenFolder, name: str, mode: int = _PRIVATE_MODE) -> None:
+        """Open a file in a folder that `has_unnamed_files`; the folder must stay open until the file has its name."""
+        self._folder = folder
+        self._name = name
         try:
-            self._descriptor = os.open(".", _UNNAMED, _PRIVATE_MODE, dir_fd=folder)
-            self._folder = os.dup(folder)
+            self._descriptor = os.open(".", _UNNAMED, mode, dir_fd=folder.descriptor)
         except OSError as error:
-            self.close()
             raise self._failed(error) from error
+
+    @property
+    def target(self) -> Path:
+        return self._folder.path / self._name
 
     def take_name(self) -> None:
         try:
-            os.link(f"/proc/self/fd/{self._descriptor}", self._target.name, dst_dir_fd=self._folder)
+            os.link(f"/proc/self/fd/{self._descriptor}", self._name, dst_dir_fd=self._folder.descriptor)
         except OSError as error:
             raise self._failed(error) from error
 

@@ -117,5 +117,16 @@ class ListingPages:
         self.is_awaited |= not lost
 
 
+async def fetch_all_pages(link: HomeLink, root: PageRef | None) -> bool:
+    """Have the node fetch and check the pages of a listing, without parsing a leaf; return whether all came at once."""
+    pages = await ListingPages.read(link, [root])
+    for some in batched(dict.fromkeys(ref.id for ref in pages.users), _FETCHED_TOGETHER):
+        with suppress(UnknownKindError):
+            await link.ask(Gather(tuple(some)), Gathered)
+        if len(await link.fetch_several(some)) < len(some):
+            return False
+    return not pages.unreadable
+
+
 def _span_of(leaf: Place) -> KeyRange:
     return KeyRange(leaf.child.key, None if leaf.below is None else leaf.below[0] + "\0")

@@ -224,6 +224,8 @@ class FolderReport(Report):
             return
         self._files["unchanged" if file.unchanged else "new"] += 1
         self._size += file.size
+        if not (self._screen.json or self._each):
+            return
         line = {
             "key": file.key,
             "path": path_as_text(file.path),
