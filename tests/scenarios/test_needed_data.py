@@ -521,10 +521,10 @@ def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copie
         await net.back_up()
         write_all = SnapshotFiles.write_all
 
-        async def lose_ben_first(self, records):
+        async def lose_ben_first(self, records, *together):
             if any(record.state is SnapshotState.WHOLE for record, _ in records):
                 await net.switch_off("ben")  # he has the listing, and the record that says it was begun
-            return await write_all(self, records)
+            return await write_all(self, records, *together)
 
         async def copies(home):
             grading = await grade_snapshots(home.link, await home.contents(), await find_snapshots(home))

@@ -21,7 +21,7 @@ from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, T
 from capsa.core.control.commands import PublishHead
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED
-from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, LostConnectionError, NotFoundError, UnreachableError
 from tests.client.snapshots.test_maker import Archive, archive
 from tests.node.network import job_of, noise, write
 
@@ -208,3 +208,38 @@ async def test_the_other_snapshots_are_read_if_the_file_of_one_is_lost(
         assert await read_snapshots(link, contents) == [second]
         named = await read_snapshots(link, contents, with_unreadable=True)
         assert [one.id[:8] for one in named] == [first.id[:8], second.id[:8]] and named[0].lost
+
+
+@pytest.mark.gate
+async def test_a_longer_series_is_rewritten_with_no_more_heads(tmp_path):
+    heads = []
+    for length in (2, 6):
+        async with archive(tmp_path / str(length)) as (_, home):
+            await home.put("one", "one")
+            await home.put("two", "two")
+            made = [await home.service.make() for _ in range(length)]
+            catalog, device = home.client.files.catalog, made[0].device
+            before = (await catalog.contents()).newest[device].sequence
+            await home.service.take_out([KeyRange.only("two")], made)
+            heads.append((await catalog.contents()).newest[device].sequence - before)
+            now = await read_snapshots(home.client.link, await catalog.contents())
+            assert [await home.keys(one) for one in now] == [["one"]] * length
+    assert heads[0] == heads[1]
+
+
+@pytest.mark.gate
+async def test_a_snapshot_stays_if_its_unfinished_replacement_was_removed_meanwhile(tmp_path, monkeypatch):
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+        await home.put("two", "two")
+        made, switch = await home.service.make(), SnapshotFiles.switch
+
+        async def remove_first(files, pairs):
+            await files.remove([new for new, _ in pairs])  # as a computer does that takes this one for gone
+            await switch(files, pairs)
+
+        monkeypatch.setattr(SnapshotFiles, "switch", remove_first)
+        with pytest.raises(CapsaError, match="still in 1"):
+            await home.service.take_out([KeyRange.only("two")], [made])
+        assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
+        assert await home.read(made, "one") == noise(30_000, "one")

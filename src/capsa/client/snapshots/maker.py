@@ -50,6 +50,8 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 _NAMED_MAX: Final = 10
+_SWITCHED_MAX: Final = 32
+"""Snapshots that are replaced with one head. An interrupted command repeats at most these."""
 
 
 class Difference(Struct, frozen=True):
@@ -229,58 +231,62 @@ class SnapshotService:
         first of a folder is claimed whole; each later one patches the one before, where the old ones differed. Returns
         the ids of those that were spared, since taking out the keys would leave them no copy on another computer.
         """
-        spared, rewritten = set[str](), set[str]()
-        last: dict[str, tuple[StoredSnapshot, StoredSnapshot]] = {}  # by folder: an old snapshot, and its new one
         here = self._recorder.owner.device
-        numbered = [one for one in found if one.device == here]
-        whole_ones = [one for one in some if one.record.state is SnapshotState.WHOLE]
-        for old in sorted(whole_ones, key=lambda one: (one.device == here, one.device, one.number)):
-            if old.id in spared:
-                continue
-            prefix = old.prefix
-            record = replace(self._begin(prefix, old.name, numbered), created=old.created)
+        numbered = [one.record for one in found if one.device == here]
+        left = [one for one in some if one.record.state is SnapshotState.WHOLE]
+        spared = set[str]()
+        last: dict[str, tuple[StoredSnapshot, StoredSnapshot]] = {}  # by folder: an old snapshot, and its new one
+        for olds in batched(sorted(left, key=lambda one: (one.device == here, one.device, one.number)), _SWITCHED_MAX):
+            finished: list[tuple[StoredSnapshot, StoredSnapshot]] = []
+            for old, begun in zip(olds, await self._begin_again(olds, numbered, revision), strict=True):
+                if old.id in spared or not (new := await self._write_again(begun, old, last.get(old.prefix), revision)):
+                    continue
+                if revision.moved is not None and await self._loses_copies(new.record, old):
+                    raise kept_as_it_is()
+                if revision.without and await self._loses_last_copy(new, old):
+                    # Other copied snapshots would hardly fare better. Those with the keys are tried until one fails.
+                    copied = await self._find_copied(left)
+                    spared |= {old.id, *(copied if old.id in showing else copied.difference(showing))}
+                    continue
+                left.remove(old)
+                finished.append((new, old))
+                last[old.prefix] = old, new
+            await self._files.switch(finished)
+        return spared
+
+    async def _begin_again(
+        self, olds: Sequence[StoredSnapshot], numbered: list[SnapshotRecord], revision: Revision
+    ) -> list[StoredSnapshot]:
+        """Begin a snapshot in place of each old one, with one head, and add them to those that are `numbered`."""
+        records = []
+        for old in olds:
+            record = replace(self._begin(old.prefix, old.name, numbered), created=old.created)
             if revision.moved is not None:
                 record = RepackedRecord(**asdict(record), maker=old.maker, run=old.run, first=bytes.fromhex(old.id))
             else:
                 record = record.made_by(old.maker, old.run)
-            begun = await self._files.write(record)
-            numbered.append(begun)
-            try:
-                whole = await self._write_again(record, old, last.get(prefix), revision)
-            except (IntegrityError, NotFoundError):  # its own pages are gone
-                if old.device == here:  # another's would count as forgotten then (`was_forgotten`)
-                    await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
-                continue
-            if revision.moved is not None and await self._loses_copies(whole, old):
-                raise kept_as_it_is()
-            if revision.without and await self._loses_last_copy(StoredSnapshot(begun.entry, whole), old):
-                # The other copied snapshots would hardly fare better. Those with the keys are tried until one fails.
-                copied = await self._find_copied([one for one in whole_ones if one.id not in rewritten])
-                spared |= {old.id, *(copied if old.id in showing else copied.difference(showing))}
-                numbered.remove(begun)
-                continue
-            rewritten.add(old.id)
-            written, _ = await self._files.write_all(
-                [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
-            )
-            if len(written) == 2:
-                last[prefix] = old, written[0]
-            else:  # another device has forgotten it meanwhile
-                await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in written])
-        return spared
+            records.append((record, None))
+            numbered.append(record)
+        return (await self._files.write_all(records))[0]
 
     async def _write_again(
         self,
-        record: SnapshotRecord,
+        begun: StoredSnapshot,
         old: StoredSnapshot,
         before: tuple[StoredSnapshot, StoredSnapshot] | None,
         revision: Revision,
-    ) -> SnapshotRecord:
+    ) -> StoredSnapshot | None:
+        """Return the snapshot that is to replace an old one; None if the pages of the old one are gone."""
         contents, changed = open_snapshot(self._recorder.link, old), None
         old_before, new_before = before or (None, None)
-        if old_before is not None and SHARED not in (old.name, old_before.name):  # a shared one has no attributes
-            changed = await find_different(open_snapshot(self._recorder.link, old_before), contents)
-        return await self._write(record, contents, new_before, changed, revision)
+        try:
+            if old_before is not None and SHARED not in (old.name, old_before.name):  # a shared one has no attributes
+                changed = await find_different(open_snapshot(self._recorder.link, old_before), contents)
+            return StoredSnapshot(begun.entry, await self._write(begun.record, contents, new_before, changed, revision))
+        except (IntegrityError, NotFoundError):
+            if old.device == self._recorder.owner.device:  # another's would count as forgotten then (`was_forgotten`)
+                await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
+            return None
 
     async def _loses_copies(self, new: SnapshotRecord, old: StoredSnapshot) -> bool:
         """Whether a page of a rewritten snapshot has fewer copies than the old one's root, as when a holder is full."""
@@ -316,7 +322,7 @@ class SnapshotService:
         found = await read_snapshots(self._recorder.link, contents, *SnapshotState)
         return [one for one in found if one.device == self._recorder.owner.device]
 
-    def _begin(self, prefix: str, name: str, found: Sequence[StoredSnapshot]) -> SnapshotRecord:
+    def _begin(self, prefix: str, name: str, found: Sequence[StoredSnapshot | SnapshotRecord]) -> SnapshotRecord:
         """Return the record of a new snapshot, which counts on from all that were `found`."""
         number = 1 + max((one.number for one in found if one.prefix == prefix), default=0)
         return self._files.new_record(SnapshotState.BEGUN, self._recorder.owner.device, number, name, prefix)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from capsa.client.claim.journal import Journal
 from capsa.client.claim.signer import OpenClaim
@@ -61,24 +63,37 @@ class SnapshotFiles:
         return written[0]
 
     async def write_all(
-        self, records: Sequence[tuple[SnapshotRecord, StoredSnapshot | None]]
+        self,
+        records: Sequence[tuple[SnapshotRecord, StoredSnapshot | None]],
+        together: Sequence[Collection[str]] = (),
     ) -> tuple[list[StoredSnapshot], bool]:
         """Record several at once, except those whose earlier file was removed meanwhile.
 
-        Also return whether no other node may know of it yet.
+        Keys that belong `together` are all written, or none. Also return whether no other node may know of it yet.
         """
         keyed = {before.entry.key if before else _key_of(record): record for record, before in records}
         seen = {before.entry.key: before.dots for _, before in records if before}
         files = {key: (one.created, one.encode()) for key, one in keyed.items()}
         writes_whole = any(record.state is SnapshotState.WHOLE for record, _ in records)
         replaces_whole = any(before and before.record.state is SnapshotState.WHOLE for _, before in records)
-        new, withheld = await self.write_files(files, seen, replaces_needed=writes_whole and replaces_whole)
+        new, withheld = await self.write_files(files, seen, together, replaces_needed=writes_whole and replaces_whole)
         return [StoredSnapshot(new[key], record) for key, record in keyed.items() if key in new], withheld
+
+    async def switch(self, pairs: Sequence[tuple[StoredSnapshot, StoredSnapshot]]) -> None:
+        """Finish new snapshots and end the old ones that they replace, with one head.
+
+        A pair stays as it is if another device has forgotten the old snapshot, or removed the unfinished one.
+        """
+        records = [(new.record, new) for new, _ in pairs]
+        records += [(replace(old.record, state=SnapshotState.ENDING), old) for _, old in pairs]
+        if records:
+            await self.write_all(records, [(new.entry.key, old.entry.key) for new, old in pairs])
 
     async def write_files(
         self,
         files: Mapping[str, tuple[int, bytes]],
         seen: Mapping[str, frozenset[Dot]],
+        together: Sequence[Collection[str]] = (),
         *,
         replaces_needed: bool = False,
     ) -> tuple[dict[str, VersionEntry], bool]:
@@ -109,6 +124,8 @@ class SnapshotFiles:
             if done:  # the node went away before it could answer
                 return done, True
             old = {key: [entry for entry in there[key] if entry.dot in dots] for key, dots in seen.items()}
+            for unit in (unit for unit in together if not all(old[key] for key in unit)):
+                old |= {key: [] for key in unit}
             new = [transaction.add_version(entry) for entry in entries if old.get(entry.key, True)]
             named = {entry.claim for entry in new}
             as_pages = [page for page in claimed if replaces_needed and page.claim in named]
