@@ -19,6 +19,7 @@ from capsa.client.gets.target_file import part_path
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import (
+    CapsaError,
     FormatError,
     IntegrityError,
     LostConnectionError,
@@ -561,3 +562,16 @@ async def test_links_that_lead_out_are_made_when_asked_for_and_nothing_goes_thro
     assert (tmp_path / "out" / "t" / "absolute").readlink() == outside
     assert (tmp_path / "out" / "t" / "up").is_symlink()
     assert names_in(outside) == []
+
+
+async def test_files_fail_if_their_names_cannot_be_made_durable(tmp_path, monkeypatch):
+    vault = Vault()
+    a_tree(vault)
+
+    def fail_below_top(folder):
+        if os.path.samestat(os.fstat(folder), (tmp_path / "t").stat()):
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    monkeypatch.setattr(batch, "sync_names", fail_below_top)
+    outcomes = await vault.restore(tmp_path, "t")
+    assert isinstance(outcomes["t/small"].error, CapsaError) and outcomes["t/a/large"].error is None
