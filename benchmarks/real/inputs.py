@@ -85,7 +85,7 @@ def note_path(number: int) -> str:
 
 
 def make_notes(folder: Path, count: int) -> None:
-    """Write so many texts of 0.2 to 6 kB, 25 in each folder."""
+    """Write `count` texts of 0.2 to 6 kB, 25 in each folder."""
     chance = random.Random(1)
     words = ["".join(chance.choices("etaoinshrdlu", k=chance.randint(2, 9))) for _ in range(400)]
     text = " ".join(chance.choices(words, k=400_000)).encode()

@@ -24,7 +24,7 @@ from capsa.api.copies.what_if import predict
 from capsa.api.files.put import NewFile, put_folder, write_several
 from capsa.api.files.remove import Removal
 from capsa.api.files.run_snapshot import RunSnapshot
-from capsa.api.files.sharing import share, view_shared
+from capsa.api.files.shares import share, view_shared
 from capsa.api.health import verdict
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status

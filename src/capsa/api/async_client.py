@@ -27,7 +27,7 @@ from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restor
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
-from capsa.api.files.sharing import share
+from capsa.api.files.shares import share
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish

@@ -9,7 +9,7 @@ from contextlib import aclosing
 import pytest
 
 from capsa.api.desktop.archives import find_archive
-from capsa.api.files.sharing import share
+from capsa.api.files.shares import share
 from capsa.api.publications.folders import publish
 from capsa.client.files.blocks import blocks_of
 from capsa.client.gets.archive import REPORT_NAME

@@ -127,7 +127,7 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
         for outcome in outcomes:
             yield outcome
 
-    monkeypatch.setattr("capsa.api.backup.storing.put_sources", put)
+    monkeypatch.setattr("capsa.api.backup.upload.put_sources", put)
     order = order_for(home, tmp_path)
     assert await run_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
     outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))

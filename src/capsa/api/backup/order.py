@@ -80,35 +80,39 @@ class BackupOrder(Struct, frozen=True):
 
 
 class BackupSummary(Struct):
-    """What became of a `folder` that was backed up under `key`, or would in a dry run.
-
-    `new`, `changed` and `gone` count files since the snapshot before. Of its `files`, `stored` ones got a version; so
-    many bytes were `sent`, and so many `remote` bytes are on other computers alone. `failed` files could not be stored,
-    the first by this `failure`; `busy` ones were `changing`. `copies` are those of the worst file, on this computer
-    and some `holders`. Disks in the folder that are `away` keep their files. The snapshot before may be `pinned`, and
-    older ones `forgotten`. `left_undone` says why deleted files stay in the view, or what else failed at the end.
-    """
+    """What became of a `folder` that was backed up under `key`, or would in a dry run."""
 
     key: str
     folder: str
     new: int = 0
     changed: int = 0
     gone: int = 0
+    """These three count files since the snapshot before."""
     files: int = 0
     stored: int = 0
+    """How many of the `files` got a new version."""
     sent: int = 0
+    """In bytes."""
     remote: int = 0
+    """The bytes that are only on other computers."""
     failed: int = 0
     failure: str = ""
+    """Why the first of the `failed` files could not be stored."""
     busy: int = 0
+    """How many files changed while they were read."""
     copies: Copies | None = None
+    """Those of the file that has the fewest, on this computer and the `holders`."""
     holders: tuple[str, ...] = ()
     away: tuple[str, ...] = ()
+    """The disks in the folder that are not mounted. Their files are kept."""
     unmatched: tuple[str, ...] = ()
     """The patterns to exclude that matched nothing."""
     pinned: Snapshot | None = None
+    """The snapshot before, if it was pinned because of a mass change."""
     forgotten: int = 0
+    """How many older snapshots the keep rules removed."""
     left_undone: str = ""
+    """Why deleted files are still listed, or what else failed at the end."""
     schedule: str = ""
     """When the node backs it up from now on, if that was asked for."""
     snapshot: Snapshot | None = None

@@ -14,8 +14,8 @@ from capsa.api.backup.changes import FolderChanges
 from capsa.api.backup.deletions import Deletions
 from capsa.api.backup.losses import Losses, find_losses, glance_at_losses
 from capsa.api.backup.order import BackupOrder, BackupSummary, SnapshotRule
-from capsa.api.backup.storing import store_changes
 from capsa.api.backup.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
+from capsa.api.backup.upload import store_changes
 from capsa.api.copies.reconciliation import renew_claims
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.run_snapshot import RunSnapshot

@@ -44,7 +44,7 @@ class Buffers:
         self._lent = 0
 
     async def take(self, count: int) -> list[bytearray]:
-        """Return so many buffers, once all of them are free; `give` must follow."""
+        """Return `count` buffers, once all of them are free; `give` must follow."""
         await self._room.enter(count)
         self._lent += count
         return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]

@@ -40,7 +40,7 @@ HARD_LINK: Final = "hard link"
 _SYNCS_AT_ONCE: Final = 4
 """Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""
 _DESCRIPTORS_SHARE: Final = 8
-"""One file is synced at a time for every so many descriptors that the process may open. Each takes two."""
+"""The limit on open descriptors, divided by this, is the number of files that are synced together."""
 
 
 class RestoredName(Struct, frozen=True):

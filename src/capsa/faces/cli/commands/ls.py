@@ -57,7 +57,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     lacking, away, found = 0, dict[bytes, AwayLine](), False
     async with at_home(options, keys=True) as context:
         if cap is not None:
-            from capsa.api.files.sharing import view_shared  # here and below, since most list their own files
+            from capsa.api.files.shares import view_shared  # here and below, since most list their own files
 
             view = await view_shared(context, cap)
         elif options.prefix.startswith("@") and await _show_folders(context, usual(asked), screen):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.files.sharing import share
+from capsa.api.files.shares import share
 from capsa.core.files.restore_paths import Selection
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.api.copies.holders import Holders
-from capsa.api.files import sharing
+from capsa.api.files import shares
 from capsa.api.results import CopiedFile, File, StoredFile, TrashEntry, Version
 from capsa.api.snapshots.point_in_time import look_back
 from capsa.core.files.names import spellings
@@ -134,7 +134,7 @@ async def share(call: Call, body: Share) -> Shared:
     """Return the cap of a file or a folder."""
     if body.folder:
         then = await look_back(await call.connection(), body.at, body.key)
-        return Shared(body.key, (await sharing.share(then, spellings(body.key), folders=True, at=body.at)).cap)
+        return Shared(body.key, (await shares.share(then, spellings(body.key), folders=True, at=body.at)).cap)
     return Shared(body.key, await call.client.share(body.key, at=body.at))
 
 
