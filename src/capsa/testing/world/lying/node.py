@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from capsa.core.ids import Buffer
 from capsa.core.keys import OwnerKeys
@@ -16,13 +16,10 @@ from capsa.core.wire.envelope import Codec
 from capsa.errors import CapsaError
 from capsa.net.base import Transport
 from capsa.net.channel import Channel, ChannelOwner
-from capsa.net.lan import Discovery
 from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
-from capsa.runtime import Clock, Entropy, Workers
-from capsa.stores.disk import Disk
 from capsa.testing.world.lying.answers import Answers
 from capsa.testing.world.lying.drip import DrippingTransport
 from capsa.testing.world.lying.excess import flood, oversized_request
@@ -51,22 +48,10 @@ class LyingNode(Node):
         chance: random.Random,
         on_lie: Callable[[Lie], None] = _nothing,
         keys: OwnerKeys | None = None,
-        disk: Disk,
-        transports: Mapping[str, Transport],
-        clock: Clock,
-        entropy: Entropy,
-        workers: Workers,
-        discovery: Discovery | None = None,
+        **seams: Any,
     ) -> None:
-        super().__init__(
-            config,
-            disk=disk,
-            transports=transports,
-            clock=clock,
-            entropy=entropy,
-            workers=workers,
-            discovery=discovery,
-        )
+        """`seams` are the other arguments of `Node`."""
+        super().__init__(config, **seams)
         self._liar = Liar(config, keys, lies, chance, on_lie)
         self._answers = Answers(self._liar)
         self._heads = Heads(self._liar)
