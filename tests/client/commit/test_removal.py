@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from capsa.client.commit import removal
+from capsa.client.commit import changes, removal
 from capsa.client.commit.removal import Removed
 from capsa.client.files.blocks import block_ids
 from capsa.client.scan.jobs import Job, PutOptions
@@ -106,7 +106,7 @@ async def test_many_go_with_few_heads_and_one_after_the_other(tmp_path: Path, mo
         assert await keys_of(ann) == beside[1:]
         [head] = (await ann.link.ask(c.Heads(), c.HeadsReply)).heads
         number = Head.parse(head, network.home("ann").network).sequence
-        assert number == 1 + 1 + 4, "one for the puts, one that was not needed for the folder itself, four for the rest"
+        assert number == 1 + 4, "one for the puts, four for the removals"
         assert await remove_under(ann, "a") == []
 
 
@@ -129,6 +129,7 @@ async def test_a_large_folder_is_not_read_again_for_each_head(tmp_path: Path, mo
 @pytest.mark.full
 async def test_a_key_of_more_versions_than_one_head_takes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(removal, "VERSIONS_MAX", 3)
+    monkeypatch.setattr(changes, "VERSIONS_MAX", 3)
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         for number in range(8):
             source = write(tmp_path / "film", noise(50, str(number)))

@@ -81,6 +81,13 @@ CLIENT: Final[tuple[Mutant, ...]] = (
 """,
             "\n",
         ),
+        Edit(
+            "client/commit/changes.py",
+            """
+    check_unretained(change.key, edit.ended, now)
+""",
+            "\n",
+        ),
         needs=a_removal_of_what_is_retained,
     ),
     mutant(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -11,8 +11,7 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.recorder import Cargo, CatalogTransaction, Recorder
-from capsa.client.commit.removal import VERSIONS_MAX
+from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, Recorder
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
 from capsa.core.catalog.lookup import KeyStatus
@@ -23,6 +22,8 @@ from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
 from capsa.errors import BusyError, CapsaError, RefusedError, UnreachableError
 
+VERSIONS_MAX: Final = 8192
+"""Versions that one head removes."""
 UNPLACED: Final = Dot(NodeId(bytes(32)), 0, 0)
 """Stands for the dot of an entry that is not in the catalog yet."""
 CONDITION_UNKNOWN: Final = "A write with a condition is refused now"
@@ -61,13 +62,17 @@ class Changed(Struct, frozen=True):
     edit: Edit
     version: VersionEntry | None = None
     known_by: int | None = None
+    withheld: bool = False
+    """Whether the releases wait, since no other node has the head."""
 
 
 class ChangeSet:
     """One head for some changes of different keys. A new folder must come before the files in it."""
 
-    def __init__(self, recorder: Recorder, changes: Sequence[Change]) -> None:
+    def __init__(self, recorder: Recorder, changes: Sequence[Change], spared_folders: Container[str] = ()) -> None:
+        """A folder loses its metadata with its last file, unless it is one of the `spared_folders`."""
         self._recorder = recorder
+        self._spared_folders = spared_folders
         self._changes = changes
         self._tried: dict[str, Changed] = {}
         """What was on its way when the node went away: it may have been published."""
@@ -81,18 +86,19 @@ class ChangeSet:
         The arrivals must be claimed, except those that are in the `cargo` of the changes that were not refused.
         """
 
-        async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], int | None]:
+        async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadSpread | None]:
             changes = [change for change in self._changes if change.key not in self.refused]
             statuses = await _look_up(transaction.before, changes)
             if self._tried and all(_is_in(one, statuses[key].view) for key, one in self._tried.items()):
                 return self._tried, None
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.key in self._tried]
-            spread = await transaction.publish(cargo=cargo(accepted), more_follow=more_follow)
-            return self._tried, spread.known_by if spread else None
+            return self._tried, await transaction.publish(cargo=cargo(accepted), more_follow=more_follow)
 
-        changed, known_by = await self._recorder.transact(record)
-        return {key: replace(one, known_by=known_by) for key, one in changed.items()}
+        changed, spread = await self._recorder.transact(record)
+        if spread is None:
+            return changed
+        return {key: replace(one, known_by=spread.known_by, withheld=spread.withheld) for key, one in changed.items()}
 
     async def _add_all(
         self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, KeyStatus]
@@ -111,7 +117,8 @@ class ChangeSet:
                 files.add(change.key)
             elif one.version is None and status.view.versions and {*status.view.versions} <= {*one.edit.ended}:
                 emptied.add(change.key)
-        await forget_folders(transaction, folders_around(emptied), emptied, now)
+        folders = (folder for folder in folders_around(emptied) if folder not in self._spared_folders)
+        await forget_folders(transaction, folders, emptied, now)
         return changed
 
 

@@ -11,8 +11,8 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Final
 
+from capsa.client.commit.changes import VERSIONS_MAX
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
-from capsa.client.commit.removal import VERSIONS_MAX
 from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.patch import Notes

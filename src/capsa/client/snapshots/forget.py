@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import Branch
+from capsa.client.commit.changes import VERSIONS_MAX
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
-from capsa.client.commit.removal import VERSIONS_MAX
 from capsa.client.copies.replication import ask_replication
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.patch import claims_in
