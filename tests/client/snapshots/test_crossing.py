@@ -243,3 +243,22 @@ async def test_a_snapshot_stays_if_its_unfinished_replacement_was_removed_meanwh
             await home.service.take_out([KeyRange.only("two")], [made])
         assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
         assert await home.read(made, "one") == noise(30_000, "one")
+
+
+@pytest.mark.gate
+async def test_the_snapshots_before_one_that_cannot_be_rewritten_stay_rewritten(tmp_path, monkeypatch):
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+        await home.put("two", "two")
+        first = await home.service.make()
+        await home.put("three", "three")
+        second, claim = await home.service.make(), Claimer.claim
+
+        def claim_without_three(claimer, requests):
+            return (claim_nothing if requests[0].version.key == "three" else claim)(claimer, requests)
+
+        monkeypatch.setattr(Claimer, "claim", claim_without_three)
+        with pytest.raises(UnreachableError, match="it stays as it is"):
+            await home.service.take_out([KeyRange.only("two")], [first, second])
+        now = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
+        assert sorted([await home.keys(one) for one in now]) == [["one"], ["one", "three", "two"]]

@@ -61,6 +61,19 @@ class Difference(Struct, frozen=True):
     keys: KeyRanges
 
 
+class _Rewrite(Struct):
+    """The state of rewriting some snapshots."""
+
+    revision: Revision
+    showing: Collection[str]
+    """The ids of the snapshots that show the keys which the revision leaves out."""
+    left: list[StoredSnapshot]
+    """The snapshots that were not rewritten so far."""
+    spared: set[str] = set()
+    last: dict[str, tuple[StoredSnapshot, StoredSnapshot]] = {}
+    """By folder: the snapshot that was rewritten last, and its replacement."""
+
+
 class SnapshotService:
     """Makes and forgets the snapshots of a home. The caller lets only one command at a time use one."""
 
@@ -233,26 +246,36 @@ class SnapshotService:
         """
         here = self._recorder.owner.device
         numbered = [one.record for one in found if one.device == here]
-        left = [one for one in some if one.record.state is SnapshotState.WHOLE]
-        spared = set[str]()
-        last: dict[str, tuple[StoredSnapshot, StoredSnapshot]] = {}  # by folder: an old snapshot, and its new one
-        for olds in batched(sorted(left, key=lambda one: (one.device == here, one.device, one.number)), _SWITCHED_MAX):
+        rewrite = _Rewrite(revision, showing, [one for one in some if one.record.state is SnapshotState.WHOLE])
+        in_order = sorted(rewrite.left, key=lambda one: (one.device == here, one.device, one.number))
+        for olds in batched(in_order, _SWITCHED_MAX):
             finished: list[tuple[StoredSnapshot, StoredSnapshot]] = []
-            for old, begun in zip(olds, await self._begin_again(olds, numbered, revision), strict=True):
-                if old.id in spared or not (new := await self._write_again(begun, old, last.get(old.prefix), revision)):
-                    continue
-                if revision.moved is not None and await self._loses_copies(new.record, old):
-                    raise kept_as_it_is()
-                if revision.without and await self._loses_last_copy(new, old):
-                    # Other copied snapshots would hardly fare better. Those with the keys are tried until one fails.
-                    copied = await self._find_copied(left)
-                    spared |= {old.id, *(copied if old.id in showing else copied.difference(showing))}
-                    continue
-                left.remove(old)
-                finished.append((new, old))
-                last[old.prefix] = old, new
-            await self._files.switch(finished)
-        return spared
+            try:
+                for old, begun in zip(olds, await self._begin_again(olds, numbered, revision), strict=True):
+                    if old.id not in rewrite.spared and (new := await self._replace(old, begun, rewrite)):
+                        finished.append((new, old))
+            except UnreachableError:  # the cause may last, so a repeat would get no further
+                await self._files.switch(finished)
+                raise
+            if not await self._files.switch(finished):
+                rewrite.last.clear()  # the claims of a snapshot that stayed unfinished may have been released
+        return rewrite.spared
+
+    async def _replace(self, old: StoredSnapshot, begun: StoredSnapshot, rewrite: _Rewrite) -> StoredSnapshot | None:
+        """Return the snapshot that is to replace an old one; None if that stays."""
+        revision = rewrite.revision
+        if (new := await self._write_again(begun, old, rewrite.last.get(old.prefix), revision)) is None:
+            return None
+        if revision.moved is not None and await self._loses_copies(new.record, old):
+            raise kept_as_it_is()
+        if revision.without and await self._loses_last_copy(new, old):
+            # The other copied snapshots would hardly fare better. Those with the keys are tried until one fails.
+            copied = await self._find_copied(rewrite.left)
+            rewrite.spared |= {old.id, *(copied if old.id in rewrite.showing else copied.difference(rewrite.showing))}
+            return None
+        rewrite.left.remove(old)
+        rewrite.last[old.prefix] = old, new
+        return new
 
     async def _begin_again(
         self, olds: Sequence[StoredSnapshot], numbered: list[SnapshotRecord], revision: Revision

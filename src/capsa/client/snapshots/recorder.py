@@ -79,15 +79,15 @@ class SnapshotFiles:
         new, withheld = await self.write_files(files, seen, together, replaces_needed=writes_whole and replaces_whole)
         return [StoredSnapshot(new[key], record) for key, record in keyed.items() if key in new], withheld
 
-    async def switch(self, pairs: Sequence[tuple[StoredSnapshot, StoredSnapshot]]) -> None:
-        """Finish new snapshots and end the old ones that they replace, with one head.
+    async def switch(self, pairs: Sequence[tuple[StoredSnapshot, StoredSnapshot]]) -> bool:
+        """Finish new snapshots and end the old ones that they replace, with one head; return whether all were.
 
         A pair stays as it is if another device has forgotten the old snapshot, or removed the unfinished one.
         """
         records = [(new.record, new) for new, _ in pairs]
         records += [(replace(old.record, state=SnapshotState.ENDING), old) for _, old in pairs]
-        if records:
-            await self.write_all(records, [(new.entry.key, old.entry.key) for new, old in pairs])
+        together = [(new.entry.key, old.entry.key) for new, old in pairs]
+        return not pairs or len((await self.write_all(records, together))[0]) == len(records)
 
     async def write_files(
         self,
