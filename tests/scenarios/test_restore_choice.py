@@ -11,6 +11,7 @@ from capsa.api.schedule.folders import backup
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.listings.pages import ListingPages
+from capsa.client.scan.walk import walk
 from tests.scenarios.test_needed_data import _read, among
 
 __all__ = ["among"]
@@ -73,3 +74,32 @@ def test_a_damaged_backup_gives_what_it_has_fails_and_names_the_newest_readable_
         else:
             assert (done.snapshot, done.readable) == (newest, readable if lost == "file" else between)
             assert len(back) > 50
+
+
+def test_folders_with_very_long_paths_are_not_counted_as_restored_files(among):
+    @among()
+    async def story(net):
+        net.write(note=100)
+        (deep := net.docs.joinpath(*["d" * 200] * 6)).mkdir(parents=True)
+        (deep / "file").write_text("deep")
+        await net.at("ann", backup, net.docs, "docs", {})
+        for options, restored in (({"dry_run": True}, 0), ({}, 2), ({}, 0)):
+            done = await net.at("ann", restore_folder, "docs", net.folder / "back", options)
+            assert (done.files, done.restored) == (2, restored)
+
+
+def test_a_put_stores_the_new_permissions_of_a_packed_folder(among):
+    @among()
+    async def story(net):
+        net.write(**{f"note {number}": 30_000 for number in range(8)})
+
+        async def put(home):
+            assert not [one async for one in home.files().put(walk(str(net.docs), "docs")) if one.error]
+            [folder] = (await (await home.contents()).look_up("docs")).metadata
+            assert folder.packing
+            return (await home.reader(listed=True).open(folder.cap)).mode
+
+        for mode in (0o755, 0o700):
+            net.docs.chmod(mode)
+            (net.docs / f"more {mode}").write_bytes(net.world.chance.randbytes(60_000))
+            assert await net.at("ann", put) == mode

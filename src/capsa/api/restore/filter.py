@@ -18,6 +18,7 @@ from capsa.core.files.names import SEPARATOR, folders_of, last_part, lies_in
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
+from capsa.core.snapshots.record import SnapshotRecord
 
 
 class RestoreFilter:
@@ -33,6 +34,8 @@ class RestoreFilter:
         """Stands for the patterns; empty without any."""
         self.entries = self.files = self.size = 0
         """How many entries are wanted; how many of these are not folders with files; and their bytes."""
+        self.is_estimate = False
+        """Whether `files` may be too high: a snapshot's record also counts folders with very long paths."""
         self._folders = set[str]()
         """Those on the way to a wanted file: they get their times and permissions, too."""
         self._unwanted_files = HashSet()
@@ -58,6 +61,10 @@ class RestoreFilter:
                 self._folders.update(folders_of(full_key(version)) if self.name else ())
             elif version.kind is not Kind.FOLDER:
                 self._unwanted_files.add(version.key)
+
+    def take_totals(self, record: SnapshotRecord) -> None:
+        """Take the numbers of a snapshot that is wanted as a whole, in place of a `survey`."""
+        self.entries, self.files, self.size, self.is_estimate = record.files, record.files, record.size, True
 
     @property
     def unmatched(self) -> tuple[str, ...]:

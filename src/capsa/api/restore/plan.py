@@ -33,6 +33,7 @@ from capsa.core.snapshots.record import SnapshotRecord
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_snapshot, shows
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
+from capsa.runtime import Lane
 
 
 class ArchiveArguments(TypedDict, total=False):
@@ -179,7 +180,9 @@ async def plan_restore(
     chosen.locate(
         path, f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
     )
-    await _survey(connection, backup, chosen)
+    # A dry run and a comparison with existing files need the exact number of files.
+    is_fresh = not options.get("dry_run") and not await connection.workers.run(Lane.DISK, os.path.lexists, path)
+    await _survey(connection, backup, chosen, _whole_snapshot(backup, chosen) if is_fresh else None)
     if not chosen.entries and means_snapshot(what, snapshots):
         raise NotFoundError(
             f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
@@ -229,11 +232,13 @@ async def _look_back(
     return ChosenBackup(snapshot, await then.shown(), [one for one in newest_first(showing) if one != snapshot])
 
 
-async def _survey(connection: HomeConnection, backup: ChosenBackup, chosen: RestoreFilter) -> None:
+async def _survey(
+    connection: HomeConnection, backup: ChosenBackup, chosen: RestoreFilter, whole: SnapshotRecord | None
+) -> None:
     """Count the files, and have the node fetch every page of their list. Of a damaged list, take what is left."""
     try:
-        if (whole := _whole_snapshot(backup, chosen)) and await fetch_all_pages(connection.link, whole.listing):
-            chosen.entries, chosen.files, chosen.size = whole.files, whole.files, whole.size
+        if whole and await fetch_all_pages(connection.link, whole.listing):
+            chosen.take_totals(whole)
         else:
             await chosen.survey(backup.contents)
     except (IntegrityError, NotFoundError):

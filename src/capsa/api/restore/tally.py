@@ -41,6 +41,8 @@ class RestoreTally:
             error.hint = f"{error.hint} {describe_readable(done.key, done.readable)}"
         if backup.damage:
             self.fail(done.key, CapsaError(backup.damage, "'capsa verify' names what is lost."))
+        if self._plan.filter.is_estimate and error is None and not done.failed:
+            done.files = done.restored + done.unchanged
 
     def add(self, file: FetchedDetails) -> None:
         """Count a file that was restored, or was there already."""

@@ -224,7 +224,8 @@ class BatchWriter:
         """Open the folder of a place; the caller closes it."""
         descriptor, path = self.tree.open(place.folders, make=True), self.tree.path_of(place).parent
         try:
-            return OpenFolder(path, os.dup(descriptor), may_be_unnamed(descriptor), self.tree.is_new(place))
+            has_unnamed_files = may_be_unnamed(descriptor)
+            return OpenFolder(path, os.dup(descriptor), has_unnamed_files, self.tree.is_new(place))
         except OSError as error:
             raise from_os_error(error, f"{path} cannot be written") from error
 
@@ -232,6 +233,7 @@ class BatchWriter:
         if folder.has_unnamed_files and file.there is not Existence.OTHER and not _has_part_file(file, folder):
             return UnnamedFile(folder, file.place.name, file.outfit.mode_of_unnamed)
         part = self._open_part(file, folder.descriptor)
+        file.part = part  # so that it is closed, whatever fails
         part.truncate(0)
         return part
 

@@ -275,8 +275,8 @@ class PutPipeline:
 
     def _change_of(self, draft: Draft) -> Change:
         is_beside = draft.policy.beside == draft.entry.digest
-        further, new_metadata = self._options.new_version or is_beside, draft.policy.new_metadata or is_beside
-        return self._catalog.put(draft, further=further, new_metadata=new_metadata)
+        further = self._options.new_version or is_beside or draft.entry.is_folder_metadata
+        return self._catalog.put(draft, further=further, new_metadata=draft.policy.new_metadata or is_beside)
 
     async def _give_up(self, sent: _Sent) -> None:
         await self._recorder.signer.give_up([draft.claim.id for draft in sent if isinstance(draft, Draft)])
