@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from unittest import mock
 
 import apsw
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
+from capsa.errors import NoSpaceError
 from capsa.node.state.copies import COPIES, CopyRecords, HeldBlocks
 from capsa.node.state.database import Database
 from capsa.node.state.offloaded import OffloadedClaims
@@ -204,3 +206,15 @@ def test_an_offloaded_claim_is_counted_without_the_home_until_it_is_taken_back_o
     assert offloaded().parts() == []
     offloaded().add(parts[0].digest, {FILM: (9, 9)}, BOTH)  # it was released meanwhile
     assert offloaded().parts() == []
+
+
+def test_a_loss_is_recorded_although_the_first_transaction_met_a_full_disk(reopen, monkeypatch):
+    part, copies = part_of((FILM, 2)), reopen()
+    copies.expect(part, BOTH)
+    copies.note(part.digest, {BEN: HeldBlocks(3, 3)}, BOTH, 1.0)
+    with copies.asking() as asking:
+        with monkeypatch.context() as patch, pytest.raises(NoSpaceError):
+            patch.setattr(copies, "_recount", mock.Mock(side_effect=apsw.FullError))
+            copies.lose(BEN, {part.digest: 3}, asking, [part.digest], BOTH)
+        copies.lose(BEN, {part.digest: 3}, asking, [part.digest], BOTH)
+    assert copies.held(part.digest) == {}

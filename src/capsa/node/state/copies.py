@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from itertools import accumulate, groupby
 from typing import Final, cast
 
@@ -237,8 +238,7 @@ class CopyRecords:
         for node, answer in answers.items():
             outdated = answer.asking.noted[digest, node] if answer.asking else 0
             asked, confirmed = answer.asked & ~outdated, answer.held & ~outdated
-            for asking in tuple(self._asking):
-                asking.noted[digest, node] |= asked | confirmed
+            self.database.after_commit(partial(self._outdate, digest, node, asked | confirmed))
             held = known.get(node, 0) & ~asked | confirmed
             if confirmed:
                 line = (number, node, _packed(held), held.bit_count(), now)
@@ -249,6 +249,11 @@ class CopyRecords:
             elif node in known:
                 self.database.rows("DELETE FROM receipts WHERE part=? AND node=?", number, node)
         return self._recount(digest, number, statuses)
+
+    def _outdate(self, digest: bytes, node: NodeId, bits: int) -> None:
+        """Mark as outdated what the open questions will learn of these blocks at a node."""
+        for asking in tuple(self._asking):
+            asking.noted[digest, node] |= bits
 
     @durably
     def lose(

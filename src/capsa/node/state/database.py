@@ -30,6 +30,7 @@ class Database:
         self._connection = connection
         self._reserve: Reserve | None = None
         self._writing = False
+        self._after_commit: list[Callable[[], None]] = []
 
     def close(self) -> None:
         """Close the connection."""
@@ -91,8 +92,12 @@ class Database:
         self._reserve.ease()
         return self._reserve.retrying(self._once, work)
 
+    def after_commit(self, action: Callable[[], None]) -> None:
+        """Within `write`, put off a change in memory until the transaction is committed: it may be rolled back."""
+        self._after_commit.append(action)
+
     def _once(self, work: Callable[[], R]) -> R:
-        self._writing = True
+        self._writing, self._after_commit = True, []
         try:
             with _own_errors():
                 self._connection.execute("BEGIN IMMEDIATE")
@@ -100,6 +105,8 @@ class Database:
                 if self._pins is not None:
                     self._pins.check()
                 self._connection.execute("COMMIT")
+            for action in self._after_commit:
+                action()
             return outcome
         finally:
             self._writing = False
