@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.home.folder import home_folder
 from capsa.api.home.settings import HomeSettings, add_folder, read_settings, write_settings
 from capsa.core.backups import FolderRecord
 from capsa.core.files.mirror import MirrorLimit
@@ -303,3 +304,11 @@ def test_a_folder_that_would_spoil_the_file_is_not_added(tmp_path: Path, folder:
     with pytest.raises(UsageError):
         add_folder(tmp_path, folder, KeepRules())
     assert (tmp_path / "capsa.toml").read_text() == before
+
+
+def test_the_home_folder_of_an_unknown_user_is_one_sentence(tmp_path):
+    (tmp_path / "capsa.toml").write_text('log_file = "~capsa.log"\n')
+    with pytest.raises(UsageError, match=r"log_file .* unknown user"):
+        read_settings(tmp_path)
+    with pytest.raises(UsageError, match="unknown user"):
+        home_folder("~capsa.log/home")

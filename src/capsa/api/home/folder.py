@@ -274,13 +274,21 @@ class Home(Struct, frozen=True):
             os.close(descriptor)
 
 
+def expand_tilde(path: str) -> Path:
+    """Return a path with `~` or `~user` replaced by that home folder; `UsageError` if there is no such user."""
+    try:
+        return Path(path).expanduser()
+    except RuntimeError:
+        raise UsageError(f"{path} names the home folder of an unknown user.", "Write ~/ for your own.") from None
+
+
 def home_folder(home: str | os.PathLike[str] | None) -> Path:
     """Return the folder given, else the one in `CAPSA_HOME`, else the platform's place for data; absolute."""
     if home == "":  # a variable that is not set: the default home is not meant
         raise UsageError("The name of the home is empty.", "Name a folder, or give None for the usual one.")
     named = os.fspath(home) if home is not None else os.environ.get("CAPSA_HOME")
     if named:
-        return Path(with_tilde(named)).expanduser().absolute()
+        return expand_tilde(with_tilde(named)).absolute()
     import platformdirs
 
     return platformdirs.user_data_path("capsa")

@@ -3,24 +3,25 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import time
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import asdict
 
 from capsa.client.files.disk_paths import part_of
 from capsa.core.backups import FolderRecord
 from capsa.core.claims import COPIES_MAX
-from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
+from capsa.core.files.mirror import parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, FolderRule, is_tag, parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules, parse_keep_count, parse_keep_within
 from capsa.core.text.quantities import parse_duration, parse_size, show_seconds
 from capsa.errors import UsageError
 
+T = TypeVar("T")
 _WORDS_MAX: Final = 64
 _MIRROR_MAX: Final = "10%"
 _EXAMPLES: Final = {
@@ -177,7 +178,9 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
         patterns,
         flags["one_file_system"] is True,
         "key" in table,
-        _limit(table, path) if flags["mirror"] else None,
+        _parse(parse_mirror_limit, "mirror_max", {"mirror_max": _MIRROR_MAX, **table}, path)
+        if flags["mirror"]
+        else None,
         caches=flags["caches"] is True,
         forget=parse_keep_rules(table["forget"], path) if "forget" in table else None,
         stopped=flags["stopped"] is True,
@@ -194,10 +197,7 @@ def _filters(table: Mapping[str, object], path: Path) -> dict[str, Any]:
         raise _error("exclude_file", path)
     if tags is None or not all(map(is_tag, tags)):
         raise _error("exclude_if_present", path)
-    try:
-        size = parse_size(str(table["exclude_larger_than"])) if "exclude_larger_than" in table else None
-    except UsageError:
-        raise _error("exclude_larger_than", path) from None
+    size = _parse(parse_size, "exclude_larger_than", table, path)
     return {"exclude_file": files, "exclude_if_present": tags, "exclude_larger_than": size}
 
 
@@ -215,10 +215,7 @@ def _options(table: Mapping[str, object], path: Path) -> dict[str, Any]:
             is_valid = isinstance(value, str) and "\0" not in value and (name != "local_copy" or value in LOCAL_COPY)
         if not is_valid:
             raise _error(name, path)
-    try:
-        parse_duration(str(options.get("retain", "1d")))
-    except UsageError:
-        raise _error("retain", path) from None
+    _parse(parse_duration, "retain", table, path)
     return options
 
 
@@ -242,10 +239,7 @@ def _key(table: Mapping[str, object], folder: Path, path: Path) -> str:
 def _every(table: Mapping[str, object], path: Path) -> int:
     every = table.get("every", DAY)
     if isinstance(every, str):
-        try:
-            every = parse_duration(every)
-        except UsageError:
-            raise _error("every", path) from None
+        every = _parse(parse_duration, "every", table, path)
     if not isinstance(every, int) or isinstance(every, bool):
         raise _error("every", path)
     if not EVERY_SECONDS[0] <= every <= EVERY_SECONDS[1]:
@@ -257,24 +251,17 @@ def _every(table: Mapping[str, object], path: Path) -> int:
 def _at(table: Mapping[str, object], path: Path) -> int | None:
     """Return minutes after midnight."""
     at = table.get("at")
-    if at is None:
-        return None
     if isinstance(at, time):  # written without quotes
         return at.hour * 60 + at.minute
-    try:
-        return parse_time_of_day(str(at))
-    except UsageError:
-        raise _error("at", path) from None
+    return _parse(parse_time_of_day, "at", table, path)
 
 
-def _limit(table: Mapping[str, object], path: Path) -> MirrorLimit:
-    most = table.get("mirror_max", _MIRROR_MAX)
+def _parse(parse: Callable[[str], T], name: str, table: Mapping[str, object], path: Path) -> T | None:
+    """Return a setting as parsed from its text; None if the table does not have it."""
     try:
-        if isinstance(most, bool) or not isinstance(most, int | str):
-            raise _error("mirror_max", path)
-        return parse_mirror_limit(str(most))
+        return parse(str(table[name])) if name in table else None
     except UsageError:
-        raise _error("mirror_max", path) from None
+        raise _error(name, path) from None
 
 
 def _texts(value: object) -> tuple[str, ...] | None:

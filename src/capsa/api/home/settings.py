@@ -10,7 +10,7 @@ import re
 import tomllib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from msgspec import Struct
 
@@ -25,6 +25,7 @@ from capsa.api.home.addresses import (
     peer_addresses,
 )
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
+from capsa.api.home.folder import expand_tilde
 from capsa.api.home.schedule_settings import (
     check_names,
     folder_table,
@@ -54,6 +55,7 @@ from capsa.net.tls import TlsFiles
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.ownership import write_file
 
+T = TypeVar("T")
 SETTINGS_FILE: Final = "capsa.toml"
 _SIZE_MAX: Final = 64 * 1024
 _REMEDY: Final = "Correct the file, or remove it."
@@ -405,7 +407,7 @@ class _Setting(Struct, frozen=True):
             "peers": lambda: self._addresses(peer_addresses),
             "advertise": lambda: self._addresses(advertised_addresses),
             "capacity": self._size,
-            "zone": self._zone,
+            "zone": lambda: self._checked(check_name),
             "store": lambda: self._checked(check_store),
             "store_endpoint": lambda: self._checked(check_endpoint),
             "store_region": lambda: self._checked(check_region),
@@ -426,7 +428,7 @@ class _Setting(Struct, frozen=True):
             "limit_download": self._rate_limit,
             "lan": self._switch,
             "map_port": self._switch,
-            "public_host": self._public_host,
+            "public_host": lambda: self._checked(check_public_host),
             "http": lambda: check_http(self._text(), f"http in {path}:"),
             "s3": lambda: check_http(self._text(), f"s3 in {path}:", S3_PORT),
             "dav": lambda: check_http(self._text(), f"dav in {path}:", DAV_PORT),
@@ -469,7 +471,7 @@ class _Setting(Struct, frozen=True):
             raise self._error("is not text.")
         return self.value
 
-    def _checked(self, check: Callable[[str], str]) -> str:
+    def _checked(self, check: Callable[[str], T]) -> T:
         text = self._text()
         try:
             return check(text)
@@ -491,32 +493,14 @@ class _Setting(Struct, frozen=True):
             raise self._error("is not a list of names.", 'Write it like ["files.example.net"].')
         return tuple(host.lower() for host in hosts)
 
-    def _public_host(self) -> str:
-        try:
-            return check_public_host(self._text())
-        except UsageError:
-            raise self._error("is not a host name.") from None
-
     def _file(self) -> str:
         """Return the path of a file; a relative one is meant from the home."""
         if not isinstance(self.value, str) or not self.value or "\0" in self.value:
             raise self._error("is not the path of a file.")
-        return str(self.path.parent / Path(self.value).expanduser())
-
-    def _zone(self) -> str:
-        zone = self._text()
-        try:
-            return check_name(zone)
-        except UsageError as error:
-            raise self._error("cannot be used.", error.hint) from None
+        return str(self.path.parent / self._checked(expand_tilde))
 
     def _owner_limit(self) -> int | str:
-        if not isinstance(self.value, str):
-            return self._size()
-        try:
-            return parse_limit(self.value)
-        except UsageError as error:
-            raise self._error(f"cannot be used: {error.message}", error.hint) from None
+        return self._checked(parse_limit) if isinstance(self.value, str) else self._size()
 
     def _drill(self) -> int:
         size = 0 if self.value is False or self.value == "off" else self._size()
