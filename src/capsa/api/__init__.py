@@ -11,7 +11,7 @@ A method of a client calls one function of these packages, and so does a command
 | to do this | look into |
 |---|---|
 | use a home | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
-| run its node | `node_runner`; `schedule` backs up folders beside it; `web`: where it answers HTTP |
+| run its node | `node_runner`; beside it `schedule` (backups) and `chores`; `web`: where it answers HTTP |
 | back up a folder, and restore it | `backup`, `restore` |
 | put, get, copy, move, remove, restore | `files` |
 | serve programs by their keys, through S3, WebDAV and HTTP | `view` |

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import shutil
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec.structs import replace
 
-from capsa.api.copies.scheduler import reconcile_when_due
-from capsa.api.drill.scheduler import drill_when_due
+from capsa.api import chores
+from capsa.api.health import notifications
 from capsa.api.health.event_log import logged_life
-from capsa.api.health.notifications import notify_when_due
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
@@ -32,7 +33,7 @@ from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse
 from capsa.errors import CapsaError, HomeInUseError, UsageError
 from capsa.node.app import Node, Ready
 from capsa.node.settings import REPAIR_PERCENT
-from capsa.runtime import Lane, flat_task_group
+from capsa.runtime import Lane, Workers, flat_task_group
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
@@ -145,17 +146,10 @@ async def run_home(
     home = Home.open(root)
     workers = ThreadWorkers()
     supervisor = Supervisor(home, settings, workers, SystemClock())
-    beside = (*beside, supervisor.run, lambda: notify_when_due(root, settings))
-    beside = (*beside, lambda: reconcile_when_due(root, SystemClock(), supervisor.is_backing_up))
-    if settings.on_problem:
-        from capsa.api.health.alarms import Alarms
-
-        beside = (*beside, Alarms(root, settings.on_problem, workers).run)
-    if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
-        share = (settings.repair_share or REPAIR_PERCENT) / 100
-        beside = (*beside, lambda: drill_when_due(root, SystemClock(), size, share, supervisor.is_backing_up))
+    beside = (*beside, supervisor.run, *_chores(root, settings, workers, supervisor.is_backing_up))
     try:
-        async with _locked(home, waiting, until_exit=until_exit):
+        with ExitStack() as held:
+            await _lock(home, held, waiting, until_exit=until_exit)
             router = await workers.run(Lane.DISK, allowed_router, root) if settings.map_port else None
             node = make_node(home, workers, settings, router=router)
             async with logged_life(node.look) as life:
@@ -164,6 +158,22 @@ async def run_home(
                 return again
     finally:
         workers.close()
+
+
+def _chores(root: Path, settings: HomeSettings, workers: Workers, backing_up: Callable[[], bool]) -> Iterator[Beside]:
+    """Yield the periodic jobs that the settings ask for."""
+    notify = partial(notifications.notify_if_wanted, root, settings)
+    yield partial(chores.repeat, notifications.LOOK_S, notify, "no notification on the desktop", logging.WARNING)
+    reconcile = partial(chores.reconcile_unattended, root, SystemClock(), backing_up)
+    yield partial(chores.repeat, chores.RECONCILE_LOOK_S, reconcile, "claims are not reconciled now")
+    if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
+        share = (settings.repair_share or REPAIR_PERCENT) / 100
+        drill = partial(chores.drill_if_due, root, SystemClock(), size, share, backing_up)
+        yield partial(chores.repeat, chores.DRILL_LOOK_S, drill, "no drill now")
+    if settings.on_problem:
+        from capsa.api.health.alarms import Alarms
+
+        yield Alarms(root, settings.on_problem, workers).run
 
 
 async def _run_until_asked(
@@ -193,16 +203,13 @@ async def _run_until_asked(
     return again
 
 
-@asynccontextmanager
-async def _locked(home: Home, waiting: Callable[[HomeInUseError], None], *, until_exit: bool) -> AsyncIterator[None]:
-    """Hold the home's lock, waiting a while for a program that runs without a node."""
+async def _lock(home: Home, held: ExitStack, waiting: Callable[[HomeInUseError], None], *, until_exit: bool) -> None:
+    """Take the home's lock for as long as `held` is open, waiting a while for a program that runs without a node."""
     reported = False
     async for is_last in attempts(LOCK_SECONDS):
         try:
-            with home.locked(until_exit=until_exit):
-                yield
-                return
-        except HomeInUseError as held:
+            held.enter_context(home.locked(until_exit=until_exit))
+        except HomeInUseError as in_use:
             runs = False
             with suppress(CapsaError):
                 runs = await has_node(home)
@@ -211,5 +218,7 @@ async def _locked(home: Home, waiting: Callable[[HomeInUseError], None], *, unti
             if is_last:
                 raise
             if not reported:
-                waiting(held)
+                waiting(in_use)
                 reported = True
+        else:
+            return

@@ -8,7 +8,7 @@ import logging
 import pytest
 
 import capsa
-from capsa.api.drill import scheduler
+from capsa.api import chores
 from capsa.api.drill.record import read_drills
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings
@@ -24,10 +24,10 @@ from tests.node.network import live, secret_of, until, write
 
 @pytest.mark.full
 async def test_a_node_drills_once_its_keys_are_open(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(scheduler, "LOOK_S", 0.05)
+    monkeypatch.setattr(chores, "DRILL_LOOK_S", 0.05)
     monkeypatch.setattr(keychain, "recall_keys", lambda home: None)
     monkeypatch.delenv("CAPSA_PASSPHRASE", raising=False)
-    caplog.set_level(logging.DEBUG, scheduler.__name__)
+    caplog.set_level(logging.DEBUG, chores.__name__)
 
     async def was_locked():
         return "keys of this home are locked" in caplog.text

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from capsa.api.copies.reconciliation import follow_compactions, release_claims
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.compaction.compactor import Compactor
@@ -21,7 +22,6 @@ from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
 from capsa.core.control.packs import ForgetPieces
-from capsa.core.control.status import Peers, PeersReply
 from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
@@ -142,8 +142,7 @@ async def _survey(connection: HomeConnection, *, puts: bool, earlier: Survey | N
 
 async def _room(connection: HomeConnection, survey: Survey) -> int:
     """Return the bytes that may be written: the old packs stay in the bins, so half of the free space at most."""
-    others = [one for one in (await connection.link.ask(Peers(), PeersReply)).nodes if one.capacity]
-    others = [one for one in others if one.node != connection.home.node]
+    others = [one for one in await ask_peers(connection.link) if one.capacity and one.node != connection.home.node]
     room = await ask_room(connection.link)
     free = [room.room if room else 0]
     if others and (copies := min(connection.facts.copies, len(others))):

@@ -1,6 +1,6 @@
 """Drills, which try a recovery without losing anything: `run` one, and read their `record`.
 
-Beside a node, the `scheduler` runs them `unattended`.
+Beside a node, `capsa.api.chores` runs them `unattended`.
 
 May use, of the packages beside it: `home`, `keystore`.
 """

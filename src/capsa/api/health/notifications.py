@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import logging
 import os
 import shutil
 import sys
@@ -17,10 +15,8 @@ from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.web.endpoint import was_opened_here
 from capsa.core.health.alarms import Alarm, AlarmEvent
 from capsa.core.text.advice import plain_message
-from capsa.errors import CapsaError
 
 LOOK_S: Final = 900.0
-_log = logging.getLogger(__name__)
 _ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\\": "\\\\"})
 """Desktops read markup in the text, and `notify-send` reads backslashes."""
 _LENGTH_MAX: Final = 400
@@ -33,15 +29,10 @@ def notifier_of(root: Path, settings: HomeSettings) -> str | None:
     return shutil.which("osascript" if sys.platform == "darwin" else "notify-send") if is_wanted else None
 
 
-async def notify_when_due(root: Path, settings: HomeSettings) -> None:
-    """Look for problems beside a running node until cancelled."""
-    while True:
-        await asyncio.sleep(LOOK_S)
-        try:
-            if program := notifier_of(root, settings):
-                await look_in_process(root, program, LOOK_S)
-        except (CapsaError, TimeoutError) as error:
-            _log.warning("problems could not be shown on the desktop: %r", error)
+async def notify_if_wanted(root: Path, settings: HomeSettings) -> None:
+    """Look for problems, and show them."""
+    if program := notifier_of(root, settings):
+        await look_in_process(root, program, LOOK_S)
 
 
 async def look_in_process(root: Path, program: str, passed_s: float) -> None:

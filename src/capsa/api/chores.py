@@ -1,0 +1,60 @@
+"""Periodic jobs beside a running node, such as the weekly reconciliation and drills."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from capsa.api.drill.record import read_drills
+from capsa.api.snapshots.notes import is_reconciliation_due
+from capsa.errors import CapsaError
+from capsa.runtime import Clock
+
+RECONCILE_LOOK_S: Final = 3600.0
+DRILL_LOOK_S: Final = 900.0
+_log = logging.getLogger(__name__)
+
+
+async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, level: int = logging.DEBUG) -> None:
+    """Run a job again and again until cancelled. A failure is only logged, an expected one at this `level`."""
+    while True:
+        await asyncio.sleep(seconds)  # first: a node that has just started has no sessions yet
+        try:
+            await job()
+        except (CapsaError, OSError) as error:
+            _log.log(level, "%s: %s", what, error)
+        except Exception:  # noqa: BLE001 - the files of others matter more
+            _log.exception("%s", what)
+
+
+async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backing_up: Callable[[], bool]) -> None:
+    """Make one attempt of an `UnattendedDrill`."""
+    if read_drills(root).is_due(clock.now()):
+        from capsa.api.drill.unattended import UnattendedDrill  # here, since an idle node is to be small
+        from capsa.api.home.connection import watch_node
+
+        async with watch_node(root) as connection:
+            await UnattendedDrill(connection, size, share, backing_up).try_once()
+
+
+async def reconcile_unattended(root: Path, clock: Clock, backing_up: Callable[[], bool]) -> None:
+    """Reconcile weekly, so that it also happens on a computer that makes no backups."""
+    if not is_reconciliation_due(root, clock.now()) or backing_up():
+        return
+    from capsa.api.home.connection import watch_node  # here, as those below, since an idle node is to be small
+    from capsa.api.keystore.unattended import open_unattended
+    from capsa.client.catalog.current import ask_heads
+
+    async with watch_node(root) as connection:
+        if await ask_heads(connection.link):
+            unlocked = replace(connection, opened=await open_unattended(connection))
+            from capsa.api.copies.reconciliation import reconcile_if_due
+
+            try:
+                await reconcile_if_due(unlocked)
+            finally:
+                unlocked.catalog.clear()
