@@ -199,8 +199,9 @@ class AsyncClient(OpenHome):
         """
         if in_place + bool(target) + bool(options.get("into")) != 1:
             raise UsageError("Say where to restore it.", "Give one of a target, into and in_place=True.")
+        options["into"] = options.get("into") or None  # an empty name must not mean the working directory
         return await restore_folder(
-            await self._unlocked(), os.fspath(key), target, options, progress=progress, on_wait=on_wait
+            await self._unlocked(), os.fspath(key), target or None, options, progress=progress, on_wait=on_wait
         )
 
     @may_be_incomplete

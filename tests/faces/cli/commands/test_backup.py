@@ -330,6 +330,7 @@ def test_a_program_backs_up_and_restores(ann):
         assert client.restore_folder("docs", in_place=True, delete=True).restored == 1
         with pytest.raises(UsageError):
             client.restore_folder("docs")
+        assert client.restore_folder("docs", "", into="", in_place=True, dry_run=True).path == str(ann.docs)
     assert read(ann.docs) == {"a": "a", "b": "b", "sub/c": "c"}
 
 
