@@ -58,6 +58,7 @@ def test_a_json_body_without_end_is_refused(site: Site) -> None:
         ({"Host": "127.0.0.1.evil.example"}, 421),
         ({"Host": "[::1"}, 421),
         ({"Origin": "null"}, 403),
+        ({"Origin": "http://["}, 403),
         ({"Origin": "http://localhost:1"}, 403),
         ({"Origin": "https://evil.example"}, 403),
         ({"Sec-Fetch-Site": "same-site"}, 403),

@@ -28,9 +28,7 @@ from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.logs.setup import end_logging, start_logging
 from capsa.faces.cli.output import OutputClosedError, Screen, forget
 from capsa.faces.cli.runner import Complaints, signals_of_end
-from capsa.faces.dav.server import DavServer
-from capsa.faces.http.server import HttpServer
-from capsa.faces.s3.server import S3Server
+from capsa.faces.http.server import S3, WEBDAV, HttpServer
 
 END_SECONDS: Final = 4.0
 """After which the process waits no longer: with the last lines of its log, it has ended within 5."""
@@ -97,7 +95,7 @@ def keep_running(
     try:
         with EndDeadline(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
             servers: dict[str, HttpServer] = {}
-            for make in (serve, S3Server.listen, DavServer.listen):
+            for make in (serve, S3.listen, WEBDAV.listen):
                 if (server := make(root, remembered)) is not None:
                     servers[server.name] = listening.enter_context(closing(server))
             _note_absurd(remembered, root, screen)
@@ -222,7 +220,7 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
             screen.say(f"Its store is {options.store}.")
         if http := doors["http"]:
             screen.say(f"Its page is at {http}: 'capsa web' opens it.")
-        for door in (S3Server, DavServer):
+        for door in (S3, WEBDAV):
             if url := doors[door.name]:
                 screen.say(f"It answers {door.title} at {url}: 'capsa access add' makes a key.")
     except (OutputClosedError, OSError):

@@ -6,7 +6,7 @@ What it allows is then done here.
 | to do this | look into |
 |---|---|
 | change what a method does | `methods` |
-| answer at a socket; log in; report an error | `server`, which loads `app` at the first connection |
+| answer at a socket; log in; report an error | `app`, which `http.server` loads at the first connection |
 | read paths, headers and XML | `requests` |
 | have WsgiDAV judge a request | `judge`, with its `locks` |
 | write the answer to a `PROPFIND` | `properties` |

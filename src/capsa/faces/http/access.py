@@ -140,6 +140,6 @@ def _is_direct(scope: Scope, headers: Headers, hosts: Collection[str]) -> bool:
 def _is_own_page(headers: Headers) -> bool:
     """Whether a request comes from the page of this node, or from no page."""
     origin = headers.get("origin")
-    if origin is not None and urlsplit(origin).netloc != headers.get("host"):
+    if origin is not None and origin.partition("://")[2] != headers.get("host"):
         return False
     return headers.get("sec-fetch-site", "same-origin") in ("same-origin", "none")

@@ -6,15 +6,16 @@ import asyncio
 import logging
 import socket
 import ssl
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import ClassVar, Final, Self, TypeAlias
+from typing import Final
 from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from capsa.api.home.addresses import HttpAddress, parse_http
+from capsa.api.home.addresses import DAV_PORT, S3_PORT, HttpAddress, parse_http
 from capsa.api.home.node_factory import own_hosts
 from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock
@@ -27,14 +28,9 @@ _log = logging.getLogger(__name__)
 END_SECONDS: Final = 2
 """How long requests may go on when the node ends."""
 
-Serve: TypeAlias = Callable[..., Coroutine[None, None, None]]
-
 
 class HttpServer:
     """A page and an API at a socket that listens already."""
-
-    name: ClassVar[str] = "http"
-    title: ClassVar[str] = "HTTP"
 
     def __init__(
         self,
@@ -42,19 +38,22 @@ class HttpServer:
         listener: socket.socket,
         url: str,
         *,
+        frontend: Frontend | None = None,
         tls: ssl.SSLContext | None = None,
         codes: Sequence[str] = (),
         prepare: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         """Prepare it. `tls` encrypts the answers of an `https` address; each of the `codes` lets one browser in.
 
-        `prepare` is waited for before anything is answered.
+        `prepare` is waited for before anything is answered. With a `frontend`, it answers that protocol instead.
         """
+        self.name, self._title = (frontend.name, frontend.title) if frontend else ("http", "HTTP")
+        self._module = frontend.module if frontend else "capsa.faces.http.runner"
         self._root = root
         self._listener = listener
         self.url = url
         self._tls = tls
-        self._codes = codes
+        self._further = () if frontend else (codes,)
         self._prepare = prepare
 
     def close(self) -> None:
@@ -77,7 +76,7 @@ class HttpServer:
                 self.close()  # else connections would wait for an answer for ever
         except Exception:  # noqa: BLE001 - the files of others matter more than a page
             save_address(self._root, "", self.name)
-            _log.exception("the node no longer answers %s", self.title)
+            _log.exception("the node no longer answers %s", self._title)
 
     async def _first_connection(self) -> None:
         loop, there = asyncio.get_running_loop(), asyncio.Event()
@@ -88,8 +87,8 @@ class HttpServer:
             loop.remove_reader(self._listener)
 
     async def _serve(self) -> None:
-        serving = await asyncio.to_thread(_load)
-        await serving(self._root, self._listener, self._tls, END_SECONDS, self._codes)
+        module = await asyncio.to_thread(import_module, self._module)
+        await module.serve(self._root, self._listener, self._tls, END_SECONDS, *self._further)
 
 
 class Endpoint(Struct, frozen=True):
@@ -104,51 +103,48 @@ class Endpoint(Struct, frozen=True):
     outside: tuple[str, ...] = ()
 
 
-class DoorServer(HttpServer):
-    """A door for programs with keys. Its `name` is that of its setting, and of the extra that has its `library`."""
+class Frontend(Struct, frozen=True):
+    """A protocol for programs with access keys."""
 
-    port: ClassVar[int]
-    library: ClassVar[str]
+    name: str
+    """The name of its setting, and of the extra that installs its `library`."""
+    title: str
+    port: int
+    library: str
+    module: str
+    """The module with its function `serve`."""
 
-    @classmethod
-    def listen(cls, root: Path, settings: HomeSettings) -> Self | None:
+    def listen(self, root: Path, settings: HomeSettings) -> HttpServer | None:
         """Listen where a home's settings say, and return what answers there; None unless they name an address."""
-        if (address := cls._address(settings)) is None:
-            save_address(root, "", cls.name)
+        if (address := self._address(settings)) is None:
+            save_address(root, "", self.name)
             return None
-        if find_spec(cls.library) is None:
-            raise UsageError(f"{cls.title} needs a package that is not installed.", how_to_add(cls.name))
+        if find_spec(self.library) is None:
+            raise UsageError(f"{self.title} needs a package that is not installed.", how_to_add(self.name))
         tls = make_context(*certificate_of(root, settings)) if address.tls else None
-        return cls(root, *listen_for_http(root, address), tls=tls)
+        return HttpServer(root, *listen_for_http(root, address), frontend=self, tls=tls)
 
-    @classmethod
-    def endpoint(cls, root: Path) -> Endpoint:
+    def endpoint(self, root: Path) -> Endpoint:
         """Return where a home answers."""
         settings = settings_or_defaults(root)
-        if (address := cls._address(settings)) is None:
-            return Endpoint(HttpAddress().url(cls.port), is_on=False)
-        url = (not address.port and saved_address(root, cls.name)) or address.url(address.port)
+        if (address := self._address(settings)) is None:
+            return Endpoint(HttpAddress().url(self.port), is_on=False)
+        url = (not address.port and saved_address(root, self.name)) or address.url(address.port)
         if not address.tls or settings.tls_certificate is not None:
             return Endpoint(url, is_on=True)
         from capsa.api.web.certificates import public_certificate  # here, since few nodes need one
 
         hosts = (f"{socket.gethostname()}.local", own_hosts()[0]) if address.host in ("0.0.0.0", "::") else ()
-        outside = tuple(HttpAddress(host, tls=True).url(urlsplit(url).port or cls.port) for host in hosts)
+        outside = tuple(HttpAddress(host, tls=True).url(urlsplit(url).port or self.port) for host in hosts)
         return Endpoint(url, True, public_certificate(root, SystemClock()), outside)
 
-    @classmethod
-    def _address(cls, settings: HomeSettings) -> HttpAddress | None:
-        typed = getattr(settings, cls.name)
-        return None if typed is None else parse_http(typed, cls.name, cls.port)
+    def _address(self, settings: HomeSettings) -> HttpAddress | None:
+        typed = getattr(settings, self.name)
+        return None if typed is None else parse_http(typed, self.name, self.port)
 
-    @staticmethod
-    def _load() -> Serve:
-        """Import what answers, at the first connection."""
-        raise NotImplementedError
 
-    async def _serve(self) -> None:
-        serve = await asyncio.to_thread(self._load)
-        await serve(self._root, self._listener, self._tls, END_SECONDS)
+S3: Final = Frontend("s3", "S3", S3_PORT, "awscrt", "capsa.faces.s3.app")
+WEBDAV: Final = Frontend("dav", "WebDAV", DAV_PORT, "wsgidav", "capsa.faces.dav.app")
 
 
 def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -> HttpServer | None:
@@ -161,9 +157,3 @@ def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -
     if address is not None and address.tls:
         tls = make_context(*certificate_of(root, settings))
     return HttpServer(root, *listen_for_http(root, address), tls=tls, codes=codes)
-
-
-def _load() -> Serve:
-    from capsa.faces.http.runner import serve
-
-    return serve

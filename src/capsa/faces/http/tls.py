@@ -14,7 +14,7 @@ def make_context(certificate: str, key: str | None) -> ssl.SSLContext:
     """Return what encrypts answers with this certificate; `UsageError` if it cannot be used."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
-        context.load_cert_chain(certificate, key)
+        context.load_cert_chain(certificate, key, password="")  # else OpenSSL asks for one at the terminal
     except (OSError, ValueError) as error:
         raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
     return context

@@ -3,7 +3,7 @@
 | to do this | look into |
 |---|---|
 | add or change an operation | `buckets`, `listings`, `objects`, `multipart`, `locks`; `operations` says how |
-| answer at a socket | `server`, which loads `app` at the first connection |
+| answer at a socket | `app`, which `http.server` loads at the first connection |
 | check a request | `signatures` for its sender, `bodies` and `checksums` for its bytes, `conditions` |
 | read or write headers and XML | `messages`, `metadata`, `documents` |
 | answer with an error | `errors` |

@@ -191,7 +191,7 @@ class _Row(ABC):
     # --- for the stream --------------------------------------------------------------------------
 
     def take_head(self, status: str, *, from_node: bool) -> None:
-        if not from_node or status not in self._expected:
+        if not from_node or status not in self._expected or not self._unanswered:
             self.fail(RefusedStatusError(status))
 
     def take_end(self) -> None:

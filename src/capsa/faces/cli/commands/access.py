@@ -18,8 +18,7 @@ from capsa.core.text.times import rfc3339
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import add_common
 from capsa.faces.cli.output import Json, Screen
-from capsa.faces.dav.server import DavServer
-from capsa.faces.s3.server import S3Server
+from capsa.faces.http.server import S3, WEBDAV
 from capsa.faces.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
 
 EXPLANATION: Final = (
@@ -91,7 +90,7 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
-    s3, dav = S3Server.endpoint(home.root), DavServer.endpoint(home.root)
+    s3, dav = S3.endpoint(home.root), WEBDAV.endpoint(home.root)
     drive = f"{dav.url}/{quote(key.folder and key.folder + '/')}" if dav.is_on else None
     screen.document({**_as_json(key), "secret": key.secret, "s3": s3.url if s3.is_on else None, "dav": drive})
     screen.say(f"The key {key.name} {_allowed(key, key.created)}. Its secret is shown only now.")
