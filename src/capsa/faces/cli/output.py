@@ -8,7 +8,7 @@ import os
 import re
 import sys
 import unicodedata
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, TextIO, TypeAlias
@@ -44,6 +44,8 @@ class Screen:
         self.quiet = quiet
         self.gathers = False
         """Whether lines may wait for others: see `capsa.faces.cli.line_buffer`."""
+        self.erase_progress: Callable[[], None] | None = None
+        """Is called before each line that a terminal may show."""
 
     def document(self, value: Json | Struct) -> None:
         """Print one JSON document on a line of its own, at once; nothing without `--json`.
@@ -55,17 +57,17 @@ class Screen:
                 value = msgspec.structs.asdict(value)
             if "error" in value:
                 value = {name: conceal(each) if isinstance(each, str) else each for name, each in value.items()}
-            _write_line(_encoded(value), flush=not self.gathers)
+            self._print(_encoded(value))
 
     def result(self, text: str) -> None:
         """Print a line that was asked for; nothing with `--json`."""
         if not self.json:
-            _write_line(printable(text), flush=not self.gathers)
+            self._print(printable(text))
 
     def drawn(self, line: str) -> None:
         """Print as `result` does a line that may have colours: text from outside was made printable before."""
         if not self.json:
-            _write_line(line, flush=not self.gathers)
+            self._print(line)
 
     def say(self, text: str) -> None:
         """Print a line on what was done; nothing with `--json` or `--quiet`."""
@@ -82,20 +84,30 @@ class Screen:
     def note(self, text: str) -> None:
         """Print a remark on stderr; nothing with `--quiet`."""
         if not self.quiet:
-            remark(printable(conceal(text)))
+            self._remark(printable(conceal(text)))
 
     def warn(self, text: str) -> None:
         """Print a line on stderr, even with `--quiet`: the result is not what the user is likely to expect."""
-        remark(safe_line(conceal(text)))
+        self._remark(safe_line(conceal(text)))
 
     def complain(self, error: CapsaError, about: str = "") -> None:
         """Print what went wrong and what to do, on one line of stderr."""
-        remark(f"{_label()}{safe_line(sentence(error, about))}")
+        self._remark(f"{_label()}{safe_line(sentence(error, about))}")
 
     def fail(self, error: CapsaError) -> None:
         """Print the error that ended a command on stderr, and with `--json` also as the last document."""
         self.complain(error)
         self.document({"error": describe(error)})
+
+    def _print(self, line: str) -> None:
+        if self.erase_progress is not None and is_terminal(sys.stdout):
+            self.erase_progress()
+        _write_line(line, flush=not self.gathers)
+
+    def _remark(self, line: str) -> None:
+        if self.erase_progress is not None:
+            self.erase_progress()
+        remark(line)
 
 
 def describe(error: CapsaError) -> Json:

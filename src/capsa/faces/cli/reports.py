@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import asdict
@@ -15,7 +14,7 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
-from capsa.faces.cli.output import Json, Screen, about, and_more, describe, is_terminal, one_line
+from capsa.faces.cli.output import Screen, about, and_more, describe, one_line
 from capsa.faces.cli.versions import show_copies
 
 if TYPE_CHECKING:
@@ -49,10 +48,8 @@ _UNCHANGED: Final = ("unchanged", "unchanged except for its time or permissions 
 class Report:
     """Prints files one by one and counts them; keeps none."""
 
-    def __init__(self, screen: Screen, make_room: Callable[[], None] = lambda: None) -> None:
-        """Begin; `make_room` is called before each line that a terminal shows."""
+    def __init__(self, screen: Screen) -> None:
         self._screen = screen
-        self._make_room = make_room
         self._files: Counter[str] = Counter()
         """By what became of them."""
         self._failure = Exit.DONE
@@ -77,7 +74,6 @@ class Report:
         """Print a file that failed."""
         self._files["failed"] += 1
         self._failure = exit_of(error)
-        self._make_room()
         self._screen.complain(error, about=about(key, error))
         self._screen.document({"key": key, "error": describe(error)})
 
@@ -88,7 +84,6 @@ class PutReport(Report):
     def __init__(
         self,
         screen: Screen,
-        make_room: Callable[[], None],
         *,
         many: bool,
         serving: bool,
@@ -101,8 +96,7 @@ class PutReport(Report):
 
         Of `many` files, the unchanged ones are only counted, and the time is printed for all: they travel together.
         """
-        super().__init__(screen, make_room)
-        self._shown = is_terminal(sys.stdout)
+        super().__init__(screen)
         self._later = "the node makes the others" if serving else "'capsa up' makes the others"
         self._later += ", and 'capsa wait' waits for them" if serving and not wait else ""
         if shut_out:
@@ -134,12 +128,14 @@ class PutReport(Report):
             case FailedFile():
                 self.fail(result.key, result.error)
             case SkippedFile(key, what):
-                self._document({"key": key, "skipped": what})
-                self._note(f"{one_line(key)}: skipped, {_SKIPPED.get(what, f'a {what}')}")
+                self._screen.document({"key": key, "skipped": what})
+                self._screen.note(f"{one_line(key)}: skipped, {_SKIPPED.get(what, f'a {what}')}")
                 self._skipped += 1
             case RemovedFile(key, versions):
-                self._document({"key": key, "binned": versions})
-                self._note(f"{one_line(key)}: {self._moved}, because a file became a folder or a folder became a file")
+                self._screen.document({"key": key, "binned": versions})
+                self._screen.note(
+                    f"{one_line(key)}: {self._moved}, because a file became a folder or a folder became a file"
+                )
                 self._binned += 1
             case _:
                 self._add_planned(result)
@@ -149,7 +145,7 @@ class PutReport(Report):
         until = stored.retain_until.timestamp() if stored.retain_until else 0
         if self._screen.json:
             facts = {"growing": stored.growing, "metadata_changed": stored.metadata_changed}
-            self._document(
+            self._screen.document(
                 {
                     "key": stored.key,
                     "cap": stored.cap,
@@ -184,42 +180,42 @@ class PutReport(Report):
                 else self._show_copies(copies, stored.away)
             )
             retained = f", retained until {rfc3339(until)}" if until else ""
-            self._say(f"{one_line(stored.key)}: {what}, {shown}{retained}")
+            self._screen.say(f"{one_line(stored.key)}: {what}, {shown}{retained}")
         if stored.redated:
-            self._note(f"{one_line(stored.key)}: its time cannot be stored; the nearest possible time is used.")
+            self._screen.note(f"{one_line(stored.key)}: its time cannot be stored; the nearest possible time is used.")
 
     def _add_planned(self, planned: PlannedFile) -> None:
         line = {"key": planned.key, "size": planned.size, "what": planned.what}
-        self._document({**line, "metadata_changed": True} if planned.metadata_changed else line)
+        self._screen.document({**line, "metadata_changed": True} if planned.metadata_changed else line)
         self._files[planned.what] += 1
         self._other_metadata += planned.what == "unchanged" and planned.metadata_changed
         if not (planned.what == "unchanged" and self._many):
-            self._say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
+            self._screen.say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
 
     def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile | SkippedFile) -> None:
         """Print a snapshot that was made, or a file that is no longer at home: it leaves the view, or stays."""
         match result:
             case FailedFile(key, RefusedError() as error):
-                self._document({"key": key, "retained": True, "gone": True})
-                self._note(error.message)
+                self._screen.document({"key": key, "retained": True, "gone": True})
+                self._screen.note(error.message)
             case FailedFile():
                 self.fail(result.key, result.error)
             case SkippedFile(key, what):
-                self._document({"key": key, "skipped": what, "gone": True})
+                self._screen.document({"key": key, "skipped": what, "gone": True})
                 first, more = self._staying.get(what, (key, -1))
                 self._staying[what] = first, more + 1
             case RemovedFile(key, versions):
-                self._document({"key": key, "binned": versions, "gone": True})
-                self._say(f"{one_line(key)}: {self._moved}, no longer at home")
+                self._screen.document({"key": key, "binned": versions, "gone": True})
+                self._screen.say(f"{one_line(key)}: {self._moved}, no longer at home")
                 self._binned += 1
             case _:
                 from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one
 
-                self._document({"snapshot": (facts := snapshot_as_json(result))})
+                self._screen.document({"snapshot": (facts := snapshot_as_json(result))})
                 lacking = ", incomplete until all copies are made" if result.lacking else ""
                 where = f" of {one_line(result.prefix)}" if result.prefix else ""
                 size = f"{count_of(result.files, 'file')}, {show_size(result.size)}{', partial' * result.partial}"
-                self._say(f"snapshot{where}: {size}{lacking} ({facts['id']})")
+                self._screen.say(f"snapshot{where}: {size}{lacking} ({facts['id']})")
 
     def sum_up(self) -> None:
         """Print many files in one line, a retention that had no effect, and what a mirror leaves."""
@@ -244,23 +240,9 @@ class PutReport(Report):
         if self._copies is not None:
             away = sorted(self._away.values(), key=lambda line: -line.seconds)
             copies = f"; {new}{self._show_copies(self._copies, away)}"
-        self._say(f"{count_of(self.count, 'file')}{': ' if listed else ''}{listed}{copies}")
+        self._screen.say(f"{count_of(self.count, 'file')}{': ' if listed else ''}{listed}{copies}")
 
     def _show_copies(self, copies: Copies, away: Sequence[AwayLine]) -> str:
         """Return the copies in words, and what makes the missing ones."""
         shown = show_copies(copies.durable, copies.wanted, copies.offline, away)
         return shown if copies.complete else f"{shown}; {self._later}"
-
-    def _note(self, text: str) -> None:
-        self._make_room()
-        self._screen.note(text)
-
-    def _document(self, value: Json) -> None:
-        if self._shown:
-            self._make_room()
-        self._screen.document(value)
-
-    def _say(self, text: str) -> None:
-        if self._shown:
-            self._make_room()
-        self._screen.say(text)

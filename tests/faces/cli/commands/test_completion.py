@@ -158,6 +158,8 @@ def test_a_script_names_every_command_and_option(shell: str, capsys: pytest.Capt
     ("command", "value", "kind"),
     [
         ("put", "PATH", Takes.FILES),
+        ("backup", "FOLDER", Takes.FILES),
+        ("backup", "FILE", Takes.FILES),
         ("put", "KEY", Takes.KEYS),
         ("put", "N", Takes.NOTHING),
         ("get", "KEY|CAP", Takes.KEYS),

@@ -63,3 +63,15 @@ def test_progress_is_drawn_on_a_terminal_alone(
     screen = ScreenModel()
     screen.write(stderr.getvalue())
     assert (bool(stderr.getvalue()), screen.shown) == (drawn, [])
+
+
+def test_a_warning_is_not_drawn_over(monkeypatch):
+    monkeypatch.setattr(sys, "stderr", stderr := _Terminal())
+    monkeypatch.setenv("TERM", "xterm")
+    screen, ticks, shown = Screen(), count(), ScreenModel()
+    with Progress(screen, "put", 100, lambda: float(next(ticks))) as progress:
+        progress(40)
+        screen.warn("Take care.")
+        progress(40)
+    shown.write(stderr.getvalue())
+    assert [line for line in shown.shown if line] == ["Take care."]

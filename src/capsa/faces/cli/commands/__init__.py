@@ -91,7 +91,6 @@ SUMMARIES: Final = {name: summary for commands in PURPOSES.values() for name, su
 POINTERS: Final = {
     "check": "'capsa verify' checks all copies, and 'capsa drill' tries a recovery",
     "prune": "'capsa forget' forgets snapshots, and their space returns by itself",
-    "compact": "space returns by itself; 'capsa bin empty' frees this disk now",
     "list": "'capsa snapshots' lists backups, and 'capsa ls' files",
     "extract": "'capsa restore' brings files back",
     "create": "'capsa backup' backs up a folder",

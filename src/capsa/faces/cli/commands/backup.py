@@ -183,8 +183,8 @@ async def _back_up(
     connection: HomeConnection, path: str, key: str | None, how: BackupArguments, screen: Screen
 ) -> Exit:
     began, dry_run = time.monotonic(), how.get("dry_run", False)
-    with Progress(screen, "backup", None, time.monotonic) as progress:
-        files = PutReport(screen, progress.clear, many=True, serving=connection.facts.serving, dry_run=dry_run)
+    with Progress(screen, "backup") as progress:
+        files = PutReport(screen, many=True, serving=connection.facts.serving, dry_run=dry_run)
 
         def report(result: PutResult) -> None:
             if isinstance(result, StoredFile | FailedFile):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
 
@@ -154,8 +153,8 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
     to = None if options.key is None else typed_new_key(options.key, folder=options.recursive)
     asked, skipped = _keys_to_restore(options), 0
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
-        with Progress(screen, "restore", None, time.monotonic) as progress:
-            report = PutReport(screen, progress.clear, many=options.recursive, serving=connection.facts.serving)
+        with Progress(screen, "restore") as progress:
+            report = PutReport(screen, many=options.recursive, serving=connection.facts.serving)
             async with progress.watching(connection):
                 async for result in restore(
                     connection,
@@ -187,8 +186,8 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
         Selection.check_named(key)
     versions = snapshots = lacking = 0
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
-        with Progress(screen, "restore", None, time.monotonic) as progress:
-            report = PutReport(screen, progress.clear, many=True, serving=connection.facts.serving)
+        with Progress(screen, "restore") as progress:
+            report = PutReport(screen, many=True, serving=connection.facts.serving)
             async for one in restore_at(
                 connection, options.at, *options.keys, holder=options.holder, progress=progress
             ):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
@@ -43,7 +42,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         if options.dry_run:
             done = await preview_compaction(context, puts=options.all)
         else:
-            with Progress(screen, "compact", None, time.monotonic) as progress:
+            with Progress(screen, "compact") as progress:
                 done = await compact(context, puts=options.all, progress=progress)
     screen.document(done)
     screen.result(_describe(done, dry_run=options.dry_run))

@@ -102,7 +102,7 @@ def _rebuild_index(root: Path, screen: Screen) -> None:
     """Rebuild the index of what is stored; `HomeInUseError` while a node or another command has the home."""
     with rebuilding(root) as (size, rebuild):
         begun = time.monotonic()
-        with Progress(screen, "reading", size, time.monotonic) as progress:
+        with Progress(screen, "reading", size) as progress:
             rebuilt = rebuild(progress)
         seconds = time.monotonic() - begun
     screen.document(

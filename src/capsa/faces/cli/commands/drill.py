@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
@@ -84,10 +83,9 @@ def main(options: Namespace, screen: Screen) -> Exit:
 
 
 async def _drill(options: Namespace, screen: Screen, words: str | None) -> Drill:
-    with Progress(screen, "drill", None, time.monotonic) as progress:
+    with Progress(screen, "drill") as progress:
 
         def show(miss: Miss) -> None:
-            progress.clear()
             screen.document(miss)
             where = f" in the snapshot {miss.snapshot}" if miss.snapshot else ""
             screen.say(one_line(f"{miss.key or 'the list of files'}{where}: {_REASONS[miss.reason]}"))

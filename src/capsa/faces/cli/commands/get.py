@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Final
@@ -140,7 +140,7 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
             raise UsageError("This is the cap of a folder.", "Add -r.")
         span = None if byte_range is None else byte_range.within(file.root.size)
         start, stop = span or (0, file.root.size)
-        with Progress(screen, "get", stop - start, time.monotonic) as progress:
+        with Progress(screen, "get", stop - start) as progress:
             progress.begin(file.key or file.root.name)
             async with progress.watching(connection):
                 if (outlet := _outlet(options.output)) is None:
@@ -182,8 +182,8 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
     began, target = time.monotonic(), Path(options.output or ".")
     async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
         shown = await _look_back(options, connection, asked, screen)
-        with Progress(screen, "get", None, time.monotonic) as progress:
-            report = FolderReport(screen, progress.clear)
+        with Progress(screen, "get") as progress:
+            report = FolderReport(screen)
             results = get_folder(
                 shown,
                 asked,
@@ -206,8 +206,8 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
 class FolderReport(Report):
     """Prints the files that are fetched: for people `each`, or only those that fail."""
 
-    def __init__(self, screen: Screen, make_room: Callable[[], None], *, each: bool = True) -> None:
-        super().__init__(screen, make_room)
+    def __init__(self, screen: Screen, *, each: bool = True) -> None:
+        super().__init__(screen)
         self._each = each
         self._lacking: dict[str, tuple[str, int]] = {}
         """By what could not be restored, the first key and how many more."""
@@ -235,7 +235,6 @@ class FolderReport(Report):
             "seconds": file.seconds,
             **({"lacking": list(file.lacking)} if file.lacking else {}),
         }
-        self._make_room()
         self._screen.document({**line, "unchanged": True} if file.unchanged else line)
         if self._each and not file.unchanged:
             size = show_size(file.size) if file.kind == "file" else file.kind

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
@@ -46,8 +45,8 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Offload files, or fetch them back; one that fails does not stop the rest."""
-    with Progress(screen, "fetch" if options.undo else "offload", None, time.monotonic) as progress:
-        report = _OffloadReport(screen, progress, undo=options.undo, dry_run=options.dry_run)
+    with Progress(screen, "fetch" if options.undo else "offload") as progress:
+        report = _OffloadReport(screen, undo=options.undo, dry_run=options.dry_run)
         async with at_home(options, keys=True, members=True) as context:
             async for outcome in offload(
                 context,
@@ -66,8 +65,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 class _OffloadReport(Report):
     """Reports each key that is offloaded or fetched back, or would be."""
 
-    def __init__(self, screen: Screen, progress: Progress, *, undo: bool, dry_run: bool) -> None:
-        super().__init__(screen, progress.clear)
+    def __init__(self, screen: Screen, *, undo: bool, dry_run: bool) -> None:
+        super().__init__(screen)
         self._already = "already here" if undo else "already offloaded"
         self._what = ("would be " if dry_run else "") + ("fetched back" if undo else "offloaded")
         self._size = 0
@@ -79,7 +78,6 @@ class _OffloadReport(Report):
             return
         self._files["stays" if outcome.stays else "done" if outcome.size else "already"] += 1
         self._size += outcome.size
-        self._make_room()
         self._screen.document({**asdict(outcome), "stays": outcome.stays or None})
         what = f"{self._what}, {show_size(outcome.size)}"
         if not outcome.size:

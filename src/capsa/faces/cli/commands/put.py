@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from argparse import REMAINDER, ArgumentParser, Namespace
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext, suppress
@@ -218,10 +217,9 @@ async def _put_once(
 ) -> PutReport:
     facts, dry_run = connection.facts, options.dry_run
     wanted = Redundancy(facts.copies if how.copies is None else how.copies).wanted
-    with Progress(screen, "put", sources.size, time.monotonic) as progress:
+    with Progress(screen, "put", sources.size) as progress:
         report = PutReport(
             screen,
-            progress.clear,
             many=options.recursive,
             dry_run=dry_run,
             serving=facts.serving,

@@ -107,8 +107,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     )
     began = time.monotonic()
     async with at_home(options, keys=True, members=True) as connection:
-        with Progress(screen, "restore", None, time.monotonic) as progress:
-            files = FolderReport(screen, progress.clear, each=False)
+        with Progress(screen, "restore") as progress:
+            files = FolderReport(screen, each=False)
 
             async def confirm(plan: RestoreSummary) -> None:
                 _show(plan, await _name_maker(connection, plan), options, screen)
@@ -120,7 +120,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 progress.end()
                 files.add(file)
 
-            visits = VisitReport(connection, screen, progress)
+            visits = VisitReport(connection, screen)
             done = await restore_folder(
                 connection,
                 options.stored,
@@ -169,8 +169,8 @@ async def _write_tar(what: ArchiveArguments, options: Namespace, screen: Screen)
     if is_terminal(sys.stdout):
         raise UsageError("A tar stream is not written to a terminal.", "Redirect it to a file, or use a pipe.")
     async with at_home(options, keys=True, members=True) as connection:
-        with Progress(screen, "restore", None, time.monotonic) as progress, closing(open_stdout()) as out:
-            files = FolderReport(screen, progress.clear, each=False)
+        with Progress(screen, "restore") as progress, closing(open_stdout()) as out:
+            files = FolderReport(screen, each=False)
 
             async def begin(plan: RestoreSummary) -> None:
                 _show(plan, await _name_maker(connection, plan), options, screen)
@@ -192,10 +192,9 @@ def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
 class VisitReport:
     """Says what a restore does about holders that are offline."""
 
-    def __init__(self, connection: HomeConnection, screen: Screen, progress: Progress) -> None:
+    def __init__(self, connection: HomeConnection, screen: Screen) -> None:
         self._gaps = connection.link.gaps
         self._screen = screen
-        self._progress = progress
         self._named: Sequence[str] = ()
         self._explained = set[bool]()
 
@@ -205,7 +204,6 @@ class VisitReport:
             self._explained.add(everything)
             why = "A part of the list of files is" if everything else "Some blocks are"
             what = "all your reachable data" if everything else "the other blocks"
-            self._progress.clear()
             self._screen.note(safe_line(f"{why} offline. Fetching {what} into {path_as_text(str(folder))}."))
 
     def waiting(self, names: Sequence[str]) -> None:
@@ -214,7 +212,6 @@ class VisitReport:
             self._gaps.forget()  # only those that remain after the visit decide the exit status
         elif names != self._named:
             self._named = names
-            self._progress.clear()
             self._screen.document({"waiting_for": names})
             self._screen.note(safe_line(f"Waiting for {join(names)}. Ctrl-C stops, and keeps the progress."))
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
@@ -88,14 +87,14 @@ def backup_lines(backups: Backups) -> list[str]:
 
 
 async def _restore(connection: HomeConnection, options: Namespace, screen: Screen) -> Restoration:
-    with Progress(screen, "restore", None, time.monotonic) as progress:
+    with Progress(screen, "restore") as progress:
 
         def show(state: Restoration) -> None:
             progress.set(state.size, state.size_total, state.files)
 
         progress.begin(options.key)
         async with progress.watching(connection):
-            report = VisitReport(connection, screen, progress)
+            report = VisitReport(connection, screen)
             done = await restore_backup(
                 connection,
                 options.key,

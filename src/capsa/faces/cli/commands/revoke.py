@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import textwrap
-import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from functools import partial
@@ -91,7 +90,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             if found.loss is not None and lose is None:  # the answer was to what the question said
                 lose = found.loss.endangered - found.loss.fetchable
         shown = {device.node for device in found.devices}
-        with Progress(screen, "fetch last copies", None, time.monotonic) as progress:
+        with Progress(screen, "fetch last copies") as progress:
             async with progress.watching(context):
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
         _tell(done, screen)

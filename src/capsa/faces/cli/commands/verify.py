@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
@@ -53,16 +52,14 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 async def check(options: Namespace, screen: Screen, *, deep: bool = False, repair: bool = False) -> CopyReport:
     """Verify what the options name, name each file that lacks copies, and return the sums."""
-    with Progress(screen, "repair" if repair else "verify", None, time.monotonic) as progress:
+    with Progress(screen, "repair" if repair else "verify") as progress:
 
         def show(found: VerifiedVersion) -> None:
             progress.end()
             if found.missing or found.damaged:
-                progress.clear()
                 _show_lacking(found, screen)
 
         def announce(missing: int) -> None:
-            progress.clear()
             screen.note(f"Making missing copies of {count_of(missing, 'block')}. The node goes on if you press Ctrl-C.")
 
         async with at_home(options, keys=True, members=True) as context:

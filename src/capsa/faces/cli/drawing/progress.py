@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
-from typing import Final
+from typing import Final, Self
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
@@ -58,10 +59,13 @@ class _NodeMeters:
 class Progress(AbstractContextManager["Progress"]):
     """Use as a context around the work, and call it with each number of further bytes done; from one thread."""
 
-    def __init__(self, screen: Screen, label: str, total: int | None, clock: Callable[[], float]) -> None:
+    def __init__(
+        self, screen: Screen, label: str, total: int | None = None, clock: Callable[[], float] = time.monotonic
+    ) -> None:
         """`clock` returns seconds that never go back; `total` is in bytes, None if unknown."""
         terminal = None if screen.quiet else Terminal.on(sys.stderr)
         self._region = Region(terminal) if terminal is not None else None
+        self._screen = screen
         self._label = label
         self._clock = clock
         self._done = 0
@@ -126,7 +130,12 @@ class Progress(AbstractContextManager["Progress"]):
         finally:
             link.on_lost = before
 
+    def __enter__(self) -> Self:
+        self._screen.erase_progress = self.clear if self._region is not None else None
+        return self
+
     def __exit__(self, *_: object) -> None:
+        self._screen.erase_progress = None
         self.clear()
 
     async def _watch(self, connection: HomeConnection) -> None:
