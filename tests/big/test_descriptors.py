@@ -35,7 +35,7 @@ def test_more_segments_than_files_may_be_open(room: Path) -> None:
     for name, data in contents.items():
         (files / name).write_bytes(data)
     run_well(home, "init", "--copies", "0", "--no-passphrase")
-    (home / "capsa.toml").write_text('segment_size = "64KiB"\n')
+    (home / "capsa.toml").write_text('segment_size = "64KiB"\npacks = "no"\n')  # a pack would fill only one
     for turn in range(2):
         node = NodeProcess.started(home, "--listen", "none", "--capacity", "0")
         try:
