@@ -30,3 +30,10 @@ def test_every_result_of_a_client_is_exported() -> None:
     results = {kind for method in methods for kind in types_in(get_type_hints(method)["return"])}
     assert api.Health in results
     assert not {kind for kind in results if getattr(api, kind.__name__, None) is not kind}
+
+
+def test_both_clients_have_the_same_methods():
+    def methods(client):
+        return {name for name in dir(client) if not name.startswith("_")}
+
+    assert methods(api.AsyncClient) - methods(api.Client) == {"gaps"}  # which belongs to the event loop
