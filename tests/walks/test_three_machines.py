@@ -7,6 +7,7 @@ import json
 import re
 import shutil
 import stat
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -121,19 +122,17 @@ def check_the_night(ann: Path, walker: Walker) -> None:
     assert (ann / "said.txt").read_text() == ""
     night = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
     assert {line["snapshot"]["prefix"] for line in night if "snapshot" in line} == {"letters", "photos"}
-    far_away = ann.joinpath("letters", *["so far " * 36] * 4)
-    far_away.mkdir(parents=True)
-    (far_away / "that no key leads there").touch()
+    too_deep = "/".join(["letters", *["so far " * 36] * 17])  # longer than any path that the system opens
+    subprocess.run(["mkdir", "-p", too_deep], cwd=ann, check=True)
     (ann / "letters" / "new").touch()
     assert walker.run("ann", by_night("nightly.sh")).code == 1
     [told] = (ann / "said.txt").read_text().splitlines()
-    assert "that no key leads there: This key is longer than" in told
+    assert "cannot be read: File name too long" in told
     lines = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
-    assert [line["key"] for line in lines if "error" in line] == [
-        f"{(far_away / 'that no key leads there').relative_to(ann)}"
-    ]
+    [failed] = [line["key"] for line in lines if "error" in line]
+    assert too_deep.startswith(failed)
     assert [line["snapshot"]["partial"] for line in lines if "snapshot" in line] == [True, False]
-    assert [line["backup"]["new"] for line in lines if "backup" in line] == [1, 0]
+    assert [line["backup"]["new"] > 0 for line in lines if "backup" in line] == [True, False]
 
 
 def lose_the_laptop(walker: Walker, folder: Path) -> Path:
