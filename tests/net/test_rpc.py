@@ -87,3 +87,13 @@ async def test_the_end_fails_all_who_wait() -> None:
 async def _lost(turnstile: RequestLimiter) -> None:
     with pytest.raises(LostConnectionError):
         await turnstile.enter(1)
+
+
+async def test_bytes_that_are_given_back_let_a_waiting_request_in():
+    limiter = RequestLimiter(2, 100)
+    await limiter.enter(100)
+    assert not limiter.enter_at_once(60)
+    limiter.give_back(60)
+    assert limiter.enter_at_once(60)
+    limiter.give_back(40)
+    assert not limiter.enter_at_once(1)  # both requests are still under way

@@ -81,8 +81,12 @@ class RequestLimiter:
             raise
 
     def leave(self, size: int) -> None:
-        """End a request that entered with `size`."""
+        """End a request that still counts with `size`."""
         self._count_left += 1
+        self.give_back(size)
+
+    def give_back(self, size: int) -> None:
+        """Let a request that is under way count with `size` bytes less."""
         self._size_left += size
         self._admit()
 

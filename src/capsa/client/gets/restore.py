@@ -11,7 +11,7 @@ import asyncio
 import stat
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from typing import Final
+from typing import Final, TypeAlias
 
 from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.batch import HARD_LINK, BatchWriter, PendingFile, RestoredName
@@ -57,6 +57,8 @@ _PACKS_AT_ONCE: Final = 8
 _KEPT_MAX: Final = 16_384
 """Links and folders that wait in memory for their turn. If there are more, they are read again."""
 _ENTERABLE: Final = stat.S_IRUSR | stat.S_IXUSR
+
+_OnWritten: TypeAlias = Callable[[PendingFile], None]
 
 
 class Restorer:
@@ -129,13 +131,21 @@ class Restorer:
 
     async def _restore_batch(self, versions: Sequence[VersionEntry], weight: int) -> None:
         waiting = self._pending(versions)
+
+        def on_written(file: PendingFile) -> None:
+            """Let other files be fetched while a streamed one waits for its sync: it needs no memory for that."""
+            nonlocal weight
+            freed = max(0, min(weight, self._weight(file.version)) - _STREAM_WEIGHT_MIN)
+            weight -= freed
+            self._limiter.give_back(freed)
+
         try:
             while waiting:
                 ready, waiting, reserved = self._reserve(waiting)
                 if not ready:
                     await self._has_released.wait()
                     continue
-                await self._restore_together(ready)
+                await self._restore_together(ready, on_written)
                 self._under_way -= reserved
                 self._has_released.set()
                 self._has_released.clear()
@@ -176,7 +186,7 @@ class Restorer:
                 waiting.append(file)
         return ready, waiting, reserved
 
-    async def _restore_together(self, files: Sequence[PendingFile]) -> None:
+    async def _restore_together(self, files: Sequence[PendingFile], on_written: _OnWritten) -> None:
         run, writer, began = self._workers.run, self._writer, loop_time()
         try:
             await run(Lane.DISK, writer.look_all, files)
@@ -186,7 +196,7 @@ class Restorer:
             await run(Lane.DISK, writer.open_all, files, blocks)
             await self._fetch_pieces(files, blocks)
             del blocks
-            await concurrently(self._stream(one) for one in files if one.part)
+            await concurrently(self._stream(one, on_written) for one in files if one.part)
             await run(Lane.DISK, writer.commit_all, files)
         finally:
             await wait_uncancelled(asyncio.ensure_future(run(Lane.DISK, writer.close_all, files)))
@@ -252,15 +262,17 @@ class Restorer:
 
         await in_parallel(cut, by_pack.values(), _PACKS_AT_ONCE)
 
-    async def _stream(self, file: PendingFile) -> None:
+    async def _stream(self, file: PendingFile, on_written: _OnWritten) -> None:
         assert file.part is not None
         assert file.root is not None
         try:
             if self._fatal:
                 raise self._fatal
             await self._reader.fill(file.part, file.root, progress=self._order.progress)
+            await self._workers.run(Lane.SEAL, file.part.start_writing)
         except CapsaError as error:
             file.error = error
+        on_written(file)
 
     def _report(self, files: Sequence[PendingFile], seconds: float) -> None:
         reported: CapsaError | None = None
