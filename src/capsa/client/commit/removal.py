@@ -71,8 +71,8 @@ class Remover:
         A folder loses its metadata with its last file, unless it is one of the `spared_folders`.
         Raises errors that end the command, such as those of the node; what was yielded before is removed.
         """
-        (await self._recorder.contents()).check_whole(_NOT_NOW)
         for some in batched(dict.fromkeys(keys), KEYS_MAX):
+            (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden key would seem to be missing
             left = {key: Removed(key) for key in some}
             while left:
                 outcomes = await self._remove_first(left, version, expected, spared_folders)

@@ -50,7 +50,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if seconds > OPEN_SECONDS_MAX:
         raise UsageError(f"--for takes at most {OPEN_SECONDS_MAX // 86400}d.", "Give a shorter time.")
     if options.unattended and options.keychain:
-        raise UsageError("--unattended and --keychain are two ways to do the same.", "Give one of them.")
+        screen.warn("--keychain has no effect beside --unattended: the keychain does not get the keys.")
     unlocker = CommandUnlocker(options)
     if isinstance(Home.open(home_root(options)).keystore(), OpenKeystore):
         screen.document({"unlocked": True, "until": None})
