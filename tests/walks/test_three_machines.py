@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import filecmp
 import json
+import os
 import re
 import shutil
 import stat
@@ -130,9 +131,13 @@ def check_the_night(ann: Path, walker: Walker) -> None:
     assert "cannot be read: File name too long" in told
     lines = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
     [failed] = [line["key"] for line in lines if "error" in line]
-    assert too_deep.startswith(failed)
+    above = too_deep.split("/")
+    while len(str(ann.joinpath(*above[:-1]))) >= os.pathconf(ann, "PC_PATH_MAX"):
+        above.pop()
+    assert failed == "/".join(above)
+    deep_folders = len(above) - 5  # all below the third level, but for the failed one; they count as files
     assert [line["snapshot"]["partial"] for line in lines if "snapshot" in line] == [True, False]
-    assert [line["backup"]["new"] > 0 for line in lines if "backup" in line] == [True, False]
+    assert [line["backup"]["new"] for line in lines if "backup" in line] == [1 + deep_folders, 0]
 
 
 def lose_the_laptop(walker: Walker, folder: Path) -> Path:

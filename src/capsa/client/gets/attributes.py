@@ -68,7 +68,7 @@ class Outfit(Struct):
 
     @property
     def mode_of_unnamed(self) -> int:
-        """Return the mode for creating a file that nobody can open yet: its final one, which saves changing it."""
+        """Return the mode to create an unnamed file with. Nobody can open such a file, so it may be the final mode."""
         stored, rules = self.attributes, self.rules
         if stored is None or rules is None or rules.number_of(Tag.USER, stored.user) != rules.user:
             return stat.S_IRUSR | stat.S_IWUSR  # the mode of a file that was given away may be impossible to correct
