@@ -104,6 +104,31 @@ def test_deleted_objects_come_back_from_other_holders():
     scenario(main)
 
 
+def test_objects_that_expire_with_the_marker_come_back_within_minutes():
+    async def main(friends):
+        expired = list(friends.bucket.objects)
+        await friends.put("later")
+        await asyncio.sleep(600)
+        for name in expired:
+            del friends.bucket.objects[name]
+        await asyncio.sleep(180)
+
+    scenario(main)
+
+
+@pytest.mark.full
+def test_a_node_that_no_member_asks_makes_at_most_1500_requests_a_day():
+    async def main(friends):
+        for name in ("ann", "ben"):
+            await friends.circle.host(name).stop()
+        await asyncio.sleep(600)
+        friends.bucket.requests.clear()
+        await asyncio.sleep(DAY / 8)
+        assert friends.bucket.requests.total() <= 1500 / 8
+
+    scenario(main)
+
+
 @pytest.mark.full
 def test_at_its_quota_a_node_stays_and_later_gets_the_rest():
     async def main(friends):

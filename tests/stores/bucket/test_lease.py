@@ -7,8 +7,10 @@ import asyncio
 import pytest
 
 from capsa.errors import HomeError, RefusedError
+from capsa.stores.bucket.lease import SETTLE_SECONDS
 from capsa.testing.store_cast import claim_id, ids_of, make_blocks, running
 from tests.stores.bucket.steps import (
+    HOUR,
     LATER,
     check_bucket_has,
     check_has,
@@ -22,11 +24,11 @@ from tests.stores.bucket.steps import (
 from tests.stores.rigs import BucketRig
 
 
-async def serve(store, work=None):
-    """Run a store for a minute; return why it stopped before, if it did."""
+async def serve(store, work=None, seconds=60):
+    """Run a store for some time; return why it stopped before, if it did."""
     try:
         await store.open()
-        async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+        async with asyncio.timeout(seconds), asyncio.TaskGroup() as group:
             group.create_task(store.run())
             if work:
                 await work(store)
@@ -78,6 +80,48 @@ async def test_a_copy_of_a_home_stops_having_deleted_nothing_and_its_receipts_ho
         await asyncio.sleep(200)
         await check_has(store, blocks)
     await check_bucket_has(rig, blocks)
+
+
+@pytest.mark.parametrize("later", [601, 621, 641, 661])
+@virtual
+async def test_a_copy_of_an_idle_home_stops_before_it_may_delete(rig, bucket, later):
+    async def work(copy):
+        await thin_out(copy, 1, blocks, every=0)
+        while True:
+            await compact_all(copy)
+            await asyncio.sleep(1)
+
+    async with running(rig.make()) as store:
+        blocks = await keep(store, 1)
+        await asyncio.sleep(later)
+        before, other = segments(bucket), BucketRig(bucket, settle_s=SETTLE_SECONDS)
+        other.entropy.take(1)
+        assert "A copy of this home" in await serve(other.make(), work, 120)
+        assert before.items() <= bucket.objects.items()
+
+
+@pytest.mark.parametrize("later", [601, 621, 641, 661])
+@virtual
+async def test_an_idle_node_that_was_replaced_uploads_nothing(rig, bucket, later):
+    async def work(old):
+        await asyncio.sleep(later)
+        async with running(BucketRig(bucket, node=2, predecessors=[1]).make()):
+            await asyncio.sleep(20)
+        await keep(old, 1)
+
+    assert "belongs to node" in await serve(rig.make(), work, HOUR)
+    assert not segments(bucket)
+
+
+@pytest.mark.gate
+@virtual
+async def test_an_idle_store_makes_at_most_1500_requests_a_day(rig, bucket):
+    async with running(rig.make(settle_s=SETTLE_SECONDS)) as store:
+        blocks = await keep(store, 1)
+        for _ in range(24):
+            await asyncio.sleep(HOUR)
+            assert await store.claimed(ids_of(blocks)) == ids_of(blocks)
+    assert bucket.requests.total() <= 1500
 
 
 @virtual

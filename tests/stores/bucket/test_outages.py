@@ -10,6 +10,7 @@ import pytest
 
 from capsa.errors import DiskError, NoSpaceError
 from capsa.stores.bucket.base import BucketError
+from capsa.stores.bucket.requests import Requests
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, running
 from capsa.testing.world.bucket import SimBucket, Trouble
@@ -38,6 +39,14 @@ async def test_a_request_that_fails_twice_is_repeated_and_leaves_one_object(rig,
     async with running(rig.make()) as store:
         await check_has(store, blocks := await keep(store, 1))
     assert all(object_with(bucket, block) for block in blocks)
+
+
+@pytest.mark.parametrize("latency_s", [7, 20])
+@virtual
+async def test_a_service_that_answers_slowly_gets_more_time(rig, latency_s):
+    requests = Requests(SimBucket(latency_s=latency_s), rig.clock, rig.entropy)
+    await requests.put("f/x", [b"x"])
+    assert [await requests.look_up("f/x")] == await requests.page("f")
 
 
 @pytest.mark.parametrize("trouble", list(Trouble))

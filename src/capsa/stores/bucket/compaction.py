@@ -103,6 +103,7 @@ class ObjectCompaction:
         unneeded, sought = await self._context.run(Lane.DISK, self._sort, [stored.number for stored, _ in emptied])
         freed = 0
         for stored, gain in emptied:
+            await self._lease.renew(unless_fresh=True)
             if stored.number in unneeded and self._lease.is_settled and await self._upkeep.spend(0, 1):
                 await self._requests.delete(str(stored.name))
                 await self._upkeep.forget(stored.number)

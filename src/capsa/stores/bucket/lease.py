@@ -13,11 +13,20 @@ from capsa.core.bucket.writers import WRITERS, Writer, must_yield, parse_writer,
 from capsa.core.ids import ID_SIZE, format_id
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Lane, loop_time
+from capsa.stores.bucket.alarm import LossAlarm
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, fresh, silence
 from capsa.stores.bucket.context import BucketContext
 
 RENEW_SECONDS: Final = 20.0
-"""A second process stops within twice this time."""
+"""Between renewals while the store is busy. Nothing is confirmed, written or deleted on an older renewal."""
+_IDLE_SECONDS: Final = 70.0
+"""An idle store skips renewals for so long. That leaves 1,080 a day; Backblaze's free cap is 2,500 reads."""
+SETTLE_SECONDS: Final = 120.0
+"""How long a new process deletes nothing: an idle earlier one needs up to 90 seconds to notice it."""
+_BUSY_SECONDS: Final = 180.0
+"""How long a store counts as busy after its start, a write, or a missing marker."""
+_SILENT_SECONDS: Final = 30.0
+"""A renewal that takes longer counts as an outage until it succeeds."""
 _BRIEF_SECONDS: Final = 8.0
 _LIST_SECONDS: Final = 3600.0
 _REFUSED_SECONDS: Final = 300.0
@@ -42,9 +51,14 @@ class Lease:
         self._watched: Writer | None = None
         """The marker that is read between listings, each of which costs as much as twelve reads."""
         self._list_at = -math.inf
+        self._renewed_at = -math.inf
+        self._busy_at = loop_time()
+        self._is_unmarked = False
+        """Whether the last listing found no marker at all."""
         self._waiting: list[asyncio.Timeout] = []
         self._turn = asyncio.Lock()
         self._stopped: CapsaError | None = None
+        self.alarm = LossAlarm(context)
         self.since = math.inf
         """Since when no other process has shown, by the loop's time; infinite while this one has no say."""
         self.found_empty = False
@@ -56,8 +70,32 @@ class Lease:
 
     @property
     def is_settled(self) -> bool:
-        """Whether objects may be deleted: any other running process has had time to object."""
-        return self.outage is None and loop_time() >= self.since + self._settle_s
+        """Whether objects may be deleted: any other running process has had time to object, and none may be lost."""
+        return self.outage is None and loop_time() >= self.since + self._settle_s and not self.alarm.triggered.is_set()
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the periodic renewal is needed now."""
+        now = loop_time()
+        is_busy = bool(self._waiting) or now < self._busy_at + _BUSY_SECONDS
+        is_list_due = self._watched is not None and now >= self._list_at
+        return is_busy or is_list_due or now >= self._renewed_at + _IDLE_SECONDS
+
+    @property
+    def may_confirm(self) -> bool:
+        """Whether the marker was checked a moment ago, and the objects were listed since it was last missing."""
+        return self._is_fresh and not self.alarm.triggered.is_set()
+
+    @property
+    def _is_fresh(self) -> bool:
+        return loop_time() < self._renewed_at + RENEW_SECONDS
+
+    async def wait_until_may_confirm(self) -> None:
+        """Return once `may_confirm` holds; raises the `outage`, or why the objects cannot be listed."""
+        async with self.while_up():
+            while not self.may_confirm:
+                await self.renew(marking=False, unless_fresh=True)
+                await self.alarm.wait_until_clear()
 
     def check(self) -> None:
         """Raise the `outage`, so that callers need not wait for their own."""
@@ -85,17 +123,17 @@ class Lease:
                 with suppress(BucketError):
                     await self.renew(marking=marking)
         except TimeoutError:
-            self.outage = silence()
+            self._begin_outage(silence())
 
     async def hold(self) -> None:
         """Raise unless this process may write."""
         self.check()
-        if self._watched is None or self.refusal is not None:
-            await self.renew()
+        self._busy_at = loop_time()
+        await self.renew(unless_fresh=self._watched is not None and self.refusal is None)
         if self.refusal is not None:
             raise fresh(self.refusal)
 
-    async def renew(self, *, marking: bool = True) -> None:
+    async def renew(self, *, marking: bool = True, unless_fresh: bool = False) -> None:
         """Make sure that the marker is there; without `marking`, write no first one.
 
         Raises `BucketError`; and `RefusedError`, from then on always, if another process has the prefix.
@@ -103,19 +141,26 @@ class Lease:
         async with self._turn:
             if self._stopped is not None:
                 raise fresh(self._stopped)
+            if unless_fresh and self._is_fresh:
+                return
+            patience = asyncio.get_running_loop().call_later(_SILENT_SECONDS, self._begin_outage, silence())
             try:
                 await (self._renew() if marking or self._own else self._list())
             except BucketError as error:
-                self.outage = fresh(error)
-                for waiting in self._waiting:
-                    if not waiting.expired():
-                        waiting.reschedule(loop_time())
+                self._begin_outage(error)
                 raise
-            except CapsaError as error:
-                if isinstance(error, RefusedError):
-                    self._stopped, self.since = fresh(error), math.inf
+            except RefusedError as error:
+                self._stopped, self.since, self._renewed_at = fresh(error), math.inf, -math.inf
                 raise
-            self.outage = None
+            finally:
+                patience.cancel()
+            self.outage, self._renewed_at = None, loop_time()
+
+    def _begin_outage(self, error: BucketError) -> None:
+        self.outage, self._renewed_at = fresh(error), -math.inf
+        for waiting in self._waiting:
+            if not waiting.expired():
+                waiting.reschedule(loop_time())
 
     def hurry(self) -> None:
         """Let the next renewal try again to write a marker that was refused."""
@@ -123,8 +168,12 @@ class Lease:
 
     async def _renew(self) -> None:
         # Always a GET first: a key or a cap on downloads may allow listings alone.
-        if self._watched and await self._requests.look_up(str(self._watched)) and loop_time() < self._list_at:
-            return
+        if self._watched:
+            if not await self._requests.look_up(str(self._watched)):
+                self._busy_at, self._list_at = loop_time(), -math.inf
+                await self.alarm.trigger()
+            elif loop_time() < self._list_at:
+                return
         writers = await self._list()
         if self._own is None:
             last = ruling(writers)
@@ -160,7 +209,7 @@ class Lease:
             self.since = now
         self._watched, self.refusal = marker, refusal
         if refusal is None:
-            self._list_at = now + _LIST_SECONDS if self.is_settled else now
+            self._list_at = now + _LIST_SECONDS if now >= self.since + self._settle_s else now
         else:
             self._list_at = now + _REFUSED_SECONDS if isinstance(refusal, NoSpaceError | BucketRefusedError) else now
 
@@ -179,7 +228,10 @@ class Lease:
             writers.update(filter(None, (parse_writer(one.name) for one in page)))
             if (count := count + len(page)) > _WRITERS_MAX:
                 raise BucketRefusedError(f"The bucket has too many objects in {WRITERS}/.", "Delete them.")
+        was_unmarked, self._is_unmarked = self._is_unmarked, not writers
         if not writers:
+            if not was_unmarked:  # only once: a process that may not write never gets a marker
+                await self.alarm.trigger()
             await self._check_unmarked()
         return writers
 

@@ -14,7 +14,8 @@ R = TypeVar("R")
 
 AT_ONCE: Final = 32
 """Small reads that one caller has under way: a thousand proofs are due within ten seconds."""
-_ANSWER_SECONDS: Final = 6.0
+_ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
+"""How long each attempt may wait for an answer, besides the time for its size."""
 _PAGE_SECONDS: Final = 2.0
 _DOWNLOAD_RATE: Final = 200_000
 """Bytes a second that a first attempt must reach. Each further one has twice the time."""
@@ -84,15 +85,15 @@ class Requests:
         await self._repeat(attempt, 0.0)
 
     async def _repeat(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
-        for pause in _PAUSES:
+        for answer_s, pause in zip(_ANSWER_SECONDS[:-1], _PAUSES, strict=True):
             try:
-                return await _within(attempt, _ANSWER_SECONDS + seconds)
+                return await _within(attempt, answer_s + seconds)
             except BucketRefusedError:
                 raise
             except BucketError:
                 await asyncio.sleep(pause * (0.5 + self._entropy.take(1)[0] / 512))
             seconds *= 2
-        return await _within(attempt, _ANSWER_SECONDS + seconds)
+        return await _within(attempt, _ANSWER_SECONDS[-1] + seconds)
 
 
 async def _within(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:

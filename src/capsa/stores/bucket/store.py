@@ -2,6 +2,7 @@
 
 `put` and `release` return once the spool has their records. `claim`, `claimed`, `present` and `retained` also
 wait for the bucket. While that does not answer they raise `BucketError`: a block is missing only if it says so.
+After the marker was missing, they wait until the objects were listed and the lost ones taken out.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from capsa.stores.bucket.compaction import ObjectCompaction
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.handover import hand_over, keeps_files
 from capsa.stores.bucket.inspection import Inspection
-from capsa.stores.bucket.lease import RENEW_SECONDS, Lease
+from capsa.stores.bucket.lease import RENEW_SECONDS, SETTLE_SECONDS, Lease
 from capsa.stores.bucket.listing import Found, Listing, add_found
 from capsa.stores.bucket.ranges import OBJECTS_AHEAD, RangeReader
 from capsa.stores.bucket.requests import AT_ONCE, Requests
@@ -49,6 +50,7 @@ _SOON_SECONDS: Final = 3 * RENEW_SECONDS
 _AGAIN_SECONDS: Final = 1800.0
 """Between looks at objects that are in doubt."""
 _SAVE_SECONDS: Final = 300.0
+_ALARM_PAUSE_SECONDS_MAX: Final = 300.0
 _BOUNDLESS: Final = 2**50
 _REBUILD_ROUNDS: Final = 4
 _UNREADABLE_SHARE: Final = 10
@@ -80,7 +82,7 @@ class BucketStore(SegmentStore):
         serving: bool = True,
         read_only: bool = False,
         rebuilding: bool = False,
-        settle_s: float = 3 * RENEW_SECONDS,
+        settle_s: float = SETTLE_SECONDS,
     ) -> None:
         """`predecessors` returns the nodes whose prefix this one may take over.
 
@@ -122,12 +124,12 @@ class BucketStore(SegmentStore):
 
     @property
     def failure(self) -> CapsaError | None:
-        return super().failure or self._uploader.failure
+        return super().failure or self._uploader.failure or self._lease.alarm.failure
 
     @property
     def outage(self) -> CapsaError | None:
-        """Return why the bucket cannot even be read."""
-        return self._lease.outage
+        """Return why the bucket cannot even be read, or not be listed after its marker was missing."""
+        return self._lease.outage or self._lease.alarm.failure
 
     @property
     def read_failure(self) -> CapsaError | None:
@@ -164,6 +166,7 @@ class BucketStore(SegmentStore):
             await context.run(Lane.DISK, remove_index, self._spool, TABLE_NAME)
         location = await context.run(Lane.DISK, self._open_table)
         await context.load_usage()
+        await lease.alarm.load()
         suspects = dict[int, ObjectInfo | None]()
         if location != self._location:
             suspects = await self._fill_table()
@@ -260,6 +263,7 @@ class BucketStore(SegmentStore):
             group.create_task(super().run())
             group.create_task(self._ranges.run())
             group.create_task(self._keep_lease())
+            group.create_task(self._answer_alarms())
             if not self._read_only:
                 group.create_task(self._uploader.run())
             if self._serving:
@@ -267,13 +271,15 @@ class BucketStore(SegmentStore):
 
     async def _keep_lease(self) -> None:
         lease, save_at, was_down = self._lease, loop_time() + _SAVE_SECONDS, self.failure is not None
+        since = lease.since
         while True:
             await asyncio.sleep(RENEW_SECONDS)
-            since = lease.since
-            with suppress(DiskError):
-                await lease.renew(marking=self._serving)
+            if lease.is_due:
+                with suppress(DiskError):
+                    await lease.renew(marking=self._serving)
             if since < lease.since < math.inf:  # another process was there, and may have written
                 self._list_at = min(self._list_at, loop_time() + _SOON_SECONDS)
+            since = lease.since
             if lease.outage is not None:
                 self._inspection.forget_failures()
             is_down = bool(lease.outage or lease.refusal)
@@ -285,11 +291,26 @@ class BucketStore(SegmentStore):
                 with suppress(CapsaError):
                     await self._context.save_usage()
 
+    async def _answer_alarms(self) -> None:
+        """List the bucket as soon as its marker was missing, and again until that succeeds."""
+        lease, pause = self._lease, RENEW_SECONDS
+        while True:
+            await lease.alarm.triggered.wait()
+            try:
+                lease.check()
+                await self.compare()
+                pause = RENEW_SECONDS
+            except (DiskError, NoSpaceError) as error:
+                if lease.alarm.triggered.is_set():
+                    lease.alarm.report(error)
+                    pause = RENEW_SECONDS if lease.outage else min(2 * pause, _ALARM_PAUSE_SECONDS_MAX)
+                    await asyncio.sleep(pause)
+
     async def _watch(self) -> None:
         check_at = -math.inf
         while True:
-            is_list_due = loop_time() >= self._list_at
-            if self.outage is None and (is_list_due or loop_time() >= check_at):
+            is_list_due = loop_time() >= self._list_at and not self._lease.alarm.triggered.is_set()
+            if self._lease.outage is None and (is_list_due or loop_time() >= check_at):
                 check_at = loop_time() + _AGAIN_SECONDS
                 try:
                     await (self.compare() if is_list_due else self._inspection.check_suspects())
@@ -304,14 +325,19 @@ class BucketStore(SegmentStore):
 
     async def compare(self) -> None:
         """List the bucket now: take in objects that the store lacks, and take out what is gone or changed."""
-        context = self._context
+        context, alarm = self._context, self._lease.alarm
         async with self._object_compaction.turn:
             await self._lease.renew(marking=self._serving)
+            is_alarmed, alarms = alarm.triggered.is_set(), alarm.count
             settled = await context.run(Lane.CARE, self._table.highest)
             listing = Listing(context, self._lease, self._take_in, settled)
             await listing.compare()
         self._listed(listing)
         self._inspection.suspects |= listing.suspects
+        if is_alarmed:
+            await self._inspection.vouch(number for number, info in listing.suspects.items() if info is None)
+            self._tell_losses()
+            await alarm.clear(alarms)
         await self._inspection.check_suspects()
 
     def _listed(self, listing: Listing) -> None:
@@ -347,6 +373,7 @@ class BucketStore(SegmentStore):
                 return
             await self._uploader.flush(segments)
             await self._inspection.vouch(segments)
+            await self._lease.wait_until_may_confirm()
             vouched |= segments
 
     def _relied_on(self, part: ClaimPart) -> set[int]:
@@ -355,10 +382,13 @@ class BucketStore(SegmentStore):
 
     async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
         while True:
-            spooled = self._spool.spooled
+            spooled, may_confirm = self._spool.spooled, self._lease.may_confirm
             if not (blocks := await super()._confirmed(find)):
                 return blocks
             self._lease.check()
+            if not may_confirm:
+                await self._lease.wait_until_may_confirm()
+                continue
             segments = await self._read(self._reading.index.extents, blocks)
             if not (waiting := (spooled | self._spool.spooled).intersection(segments)):
                 return blocks
@@ -393,7 +423,7 @@ class BucketStore(SegmentStore):
                         stop = min(stop, start + size)
                         data = await self._ranges.read(stored, start, stop)
             except BucketError:
-                if self.outage is None:
+                if self._lease.outage is None:
                     self._inspection.note_failure(stored.number, start, stop)
                 raise
             if len(data) == stop - start:
