@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store, parse_credentials
+from capsa.api.home.bucket_settings import (
+    check_endpoint,
+    check_region,
+    check_store,
+    parse_credentials,
+    read_credentials,
+)
 from capsa.errors import UsageError
 from capsa.stores.bucket.base import Credentials
 
@@ -27,6 +33,14 @@ def test_one_prefix_has_one_spelling(typed):
 )
 def test_keys_are_read_as_other_tools_write_them(text, encoding):
     assert parse_credentials(text.encode(encoding)) == Credentials("ID", "s/+#=")
+
+
+def test_a_session_token_in_the_environment_belongs_only_to_the_key_there(monkeypatch, tmp_path):
+    for name, value in {"ACCESS_KEY_ID": "ID", "SECRET_ACCESS_KEY": "secret", "SESSION_TOKEN": "token\n"}.items():
+        monkeypatch.setenv(f"AWS_{name}", value)
+    assert read_credentials("") == Credentials("ID", "secret", "token")
+    (tmp_path / "key").write_text("access_key = OTHER\nsecret_key = other")
+    assert read_credentials(str(tmp_path / "key")) == Credentials("OTHER", "other")
 
 
 @pytest.mark.parametrize(

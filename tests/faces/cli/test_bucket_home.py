@@ -51,6 +51,12 @@ def test_status_counts_and_a_lost_store_comes_back(home, stored):
     stored()
 
 
+def test_doctor_gives_the_lifecycle_rule_only_for_a_versioned_bucket(home, stored, service):
+    assert "NoncurrentVersionExpiration" not in str(run(home, "doctor").last)
+    service.read_headers = {"x-amz-version-id": "4_z27c"}
+    assert "NoncurrentVersionExpiration" in str(run(home, "doctor").last)
+
+
 def test_a_home_on_a_read_only_disk_reads_from_its_bucket(stored, service, monkeypatch):
     monkeypatch.setattr("capsa.api.home.connection.is_read_only", lambda home: True)
     before = dict(service.objects)

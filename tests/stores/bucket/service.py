@@ -39,7 +39,7 @@ class Handler(BaseHTTPRequestHandler):
             return self.page(dict(parse_qsl(url.query)), dict(objects))
         if self.command == "PUT":
             objects[name] = body
-            return 200, b"", {"ETag": f'"{crc32(body)}"'}
+            return 200, b"", {"ETag": f'"{crc32(body)}"', "x-amz-version-id": "1"}  # as R2 and Garage, which have none
         if name not in objects:
             return error(404, "NoSuchKey")
         if self.command == "DELETE":
@@ -49,7 +49,12 @@ class Handler(BaseHTTPRequestHandler):
         if first >= len(data):
             return error(416, "InvalidRange")
         span = f"bytes {first}-{min(last, len(data) - 1)}/{len(data)}"
-        return 206, data[first : last + 1], {"Content-Range": span, "ETag": f'W/"{crc32(data)}"'}
+        headers = {
+            "Content-Range": span,
+            "ETag": f'W/"{crc32(data)}"',
+            "Last-Modified": "Thu, 01 Jan 2026 00:00:00 GMT",
+        }
+        return 206, data[first : last + 1], headers | self.server.read_headers
 
     def page(self, query, objects):
         """List two at a time: S3 may send fewer than it was asked for."""
@@ -67,11 +72,14 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def s3_service():
+def s3_service(tls=None):
     """Serve the bucket `pool` at `url`. `instead` may return another answer; `seen` has the headers of all requests."""
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.objects, server.seen, server.instead = {}, [], lambda request: None
-        server.url = f"http://127.0.0.1:{server.server_port}"
+        server.read_headers = {}
+        server.url = f"http{'s' if tls else ''}://127.0.0.1:{server.server_port}"
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         (thread := Thread(target=server.serve_forever, args=(0.01,))).start()
         try:
             yield server

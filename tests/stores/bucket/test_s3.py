@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
+import ssl
 import sys
 import traceback
+from base64 import b64encode
+from datetime import UTC, datetime
+from hashlib import sha256
+from ipaddress import ip_address
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.installation import how_to_add
@@ -49,6 +57,9 @@ async def test_objects_are_written_read_listed_and_deleted(bucket, service):
         (error(403, "InvalidAccessKeyId", "No such key: DUMMYID"), BucketRefusedError, "credentials"),
         (error(403, "RequestTimeTooSkewed"), BucketRefusedError, "another time"),
         ((301, b"", {}), BucketRefusedError, "another region"),
+        (error(400, "InvalidRegionName", "Must be one of: wnam, auto"), BucketRefusedError, "not know this region"),
+        (error(403, "AccessDenied", "Transaction cap exceeded."), BucketRefusedError, "daily cap"),
+        (error(403, "AccessDenied", "Cannot upload files, storage cap exceeded."), NoSpaceError, "quota"),
         (error(404, "NoSuchBucket"), BucketRefusedError, "does not exist"),
         (error(403, "QuotaExceeded"), NoSpaceError, "quota"),
         (error(403, "AccessDenied", "Forbidden: Bucket size quota is reached"), NoSpaceError, "quota"),
@@ -91,6 +102,70 @@ async def test_a_new_key_and_the_region_that_the_service_names_are_used_for_the_
     assert type(caught.value) is BucketError and await bucket.get("x", 0, 1)
     signed = service.seen[-1]["Authorization"]
     assert "=NEWID/" in signed and "/garage/" in signed and service.seen[-1]["X-Amz-Security-Token"] == "token"
+
+
+async def test_a_checksum_is_sent_once_object_lock_demands_it(bucket, service):
+    demand = error(400, "InvalidRequest", "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object")
+    service.instead = lambda request: None if "x-amz-checksum-sha256" in request.headers else demand
+    with pytest.raises(BucketError) as caught:
+        await bucket.put("x", [b"a", b"b"])
+    assert type(caught.value) is BucketError and await bucket.put("x", [b"a", b"b"])
+    assert service.seen[-1]["x-amz-checksum-sha256"] == b64encode(sha256(b"ab").digest()).decode()
+    service.instead = lambda request: demand
+    with pytest.raises(BucketRefusedError, match="another checksum"):
+        await bucket.put("x", [b"a", b"b"])
+
+
+@pytest.mark.parametrize(("version", "expected"), [(None, False), ("null", False), ("4_z27c", True)])
+async def test_a_read_shows_versioning_and_the_time_of_the_write(bucket, service, version, expected):
+    service.read_headers = {"x-amz-version-id": version} if version else {}
+    await bucket.put("x", [b"x"])
+    _, info = await bucket.get("x", 0, 1)
+    assert (info.is_versioned, info.written_at) == (expected, datetime(2026, 1, 1, tzinfo=UTC).timestamp())
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "days"), [("https://S3.eu-central-1.Wasabisys.com:443", 90), ("https://s3.example.net", 0), ("", 0)]
+)
+def test_the_minimum_storage_duration_follows_from_the_endpoint(endpoint, days):
+    assert S3Bucket("s3://pool", endpoint, "", lambda: None).billed_days_min == days
+
+
+def self_signed(path, *, is_authority):
+    """Return a server's TLS context for loopback, and its certificate."""
+    key, pem = ec.generate_private_key(ec.SECP256R1()), serialization.Encoding.PEM
+    name = x509.Name.from_rfc4514_string("CN=bucket")
+    dates = datetime(2020, 1, 1, tzinfo=UTC), datetime(2120, 1, 1, tzinfo=UTC)
+    certificate = (
+        x509.CertificateBuilder(name, name, key.public_key(), 1, *dates)
+        .add_extension(x509.BasicConstraints(is_authority, None), critical=True)
+        .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
+        .sign(key, hashes.SHA256())
+        .public_bytes(pem)
+    )
+    path.write_bytes(
+        certificate + key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    )
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(path)
+    return context, certificate
+
+
+@pytest.mark.parametrize(
+    ("is_authority", "trusted", "advice"),
+    [(False, True, None), (True, True, "CA:FALSE"), (False, False, "tls_authorities")],
+)
+async def test_a_self_signed_certificate_works_or_the_advice_says_why_not(tmp_path, is_authority, trusted, advice):
+    context, certificate = self_signed(tmp_path / "server.pem", is_authority=is_authority)
+    with s3_service(context) as service:
+        key, authorities = Credentials(*KEY.values()), certificate if trusted else b""
+        bucket = S3Bucket("s3://pool", service.url, "", lambda: key, authorities)
+        if advice is None:
+            assert await bucket.put("x", [b"x"])
+        else:
+            with pytest.raises(BucketError) as caught:
+                await bucket.put("x", [b"x"])
+            assert advice in caught.value.hint
 
 
 async def test_other_variables_of_aws_change_nothing(bucket, service, monkeypatch):

@@ -126,6 +126,27 @@ async def test_compaction_frees_the_bucket(rig, bucket):
 
 
 @virtual
+async def test_within_the_minimum_storage_duration_only_unused_objects_are_deleted(rig, bucket):
+    bucket.billed_days_min = 90
+    async with running(rig.make()) as store:
+        kept = await thin_out(store, 1, await keep(store, 1, 50))
+        await thin_out(store, 2, unused := await keep(store, 2, 50), every=0)
+        thinned, emptied = {object_with(bucket, block) for block in kept}, object_with(bucket, unused[10])
+        bucket.written_at = dict.fromkeys(segments(bucket), rig.clock.now())
+        for days in (0, 89):
+            rig.clock.time += days * DAY
+            await compact_all(store)
+            await store.compare()
+            await compact_all(store)
+            assert thinned <= bucket.objects.keys() and emptied not in bucket.objects
+        rig.clock.time += 2 * DAY
+        await store.compare()
+        await compact_all(store)
+        assert thinned.isdisjoint(bucket.objects)
+    await check_bucket_has(rig, kept)
+
+
+@virtual
 async def test_nothing_is_deleted_while_its_copy_is_only_in_the_spool(rig, bucket):
     async with running(rig.make()) as store:
         kept = await thin_out(store, 1, await keep(store, 1, 50))

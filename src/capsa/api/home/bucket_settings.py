@@ -114,7 +114,7 @@ def read_credentials(path: str) -> Credentials:
             "The bucket's credentials are missing.",
             "Name a file with 'capsa up --store-credentials', or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
         )
-    return Credentials(key_id, secret)
+    return Credentials(key_id, secret, os.environ.get("AWS_SESSION_TOKEN", "").strip())
 
 
 def _read(path: str, what: str, size_max: int) -> bytes:

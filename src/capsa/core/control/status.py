@@ -184,7 +184,8 @@ class Examine(Message, frozen=True, array_like=True):
 class Examined(Message, frozen=True, array_like=True):
     """Addresses that the node listens on, and those that it tells others; by how many seconds each member's clock was
     ahead at its last hello; whether this home runs twice; bytes offered to others, and used by them; the network's
-    default number of copies besides the home's; the number of owners with nodes.
+    default number of copies besides the home's; the number of owners with nodes; whether the store's bucket is
+    versioned.
     """
 
     code = 156
@@ -196,6 +197,7 @@ class Examined(Message, frozen=True, array_like=True):
     used: Count
     copies: Count
     owners: Count
+    versioned: bool = False
 
 
 class Probe(Message, frozen=True, array_like=True):

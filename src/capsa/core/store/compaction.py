@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from fractions import Fraction
 from typing import Final, Protocol, TypeVar
 
@@ -58,13 +58,20 @@ def _share(segment: SegmentUsage) -> Fraction:
     return Fraction(segment.live, segment.size) if segment.size else Fraction(0)
 
 
-def choose_objects(objects: Iterable[L], *, segment_size: int) -> tuple[list[L], bool]:
+def choose_objects(
+    objects: Iterable[L], *, segment_size: int, old: Container[int] | None = None
+) -> tuple[list[L], bool]:
     """Return the objects of a bucket to compact together next, and whether that is for being many small ones.
 
     The emptiest come first. What counts in all of them fills one new object at most.
+
+    If the service bills a minimum storage duration, `old` has the numbers of the objects that are past it. A younger
+    object is chosen only if nothing in it counts: it is billed anyway, and its replacement would be billed on top.
     """
     worth, small = list[L](), list[L]()
     for one in objects:
+        if one.live and old is not None and one.number not in old:
+            continue
         if one.live <= WORTH_SHARE * one.size:
             worth.append(one)
         elif one.size * _SMALL_SHARE < segment_size:

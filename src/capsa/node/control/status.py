@@ -175,7 +175,7 @@ class StatusHandlers(Component):
         return q.UnfinishedReply(short, bool(refilling), search.under_way, unasked, catching_up), ()
 
     async def _examine(self, session: Session, message: q.Examine, payload: memoryview) -> Answer:
-        peers, roster = self._peers, self._peers.members.roster
+        peers, roster, bucket = self._peers, self._peers.members.roster, self._storage.bucket
         return q.Examined(
             listening=tuple(peers.listeners.addresses())[:16],
             advertised=tuple(peers.listeners.advertised())[:16],
@@ -185,6 +185,7 @@ class StatusHandlers(Component):
             used=self._storage.guests.used,
             copies=roster.copy_rule(self._config.owner).usual,
             owners=len({roster.owner_of(node) for node in (self._config.node, *peers.members.others())} - {None}),
+            versioned=bucket is not None and await bucket.is_versioned(),
         ), ()
 
     # --- others

@@ -57,6 +57,10 @@ class ObjectInfo(Struct, frozen=True):
     name: str
     size: int
     etag: str
+    written_at: float = 0.0
+    """Unix time, by the service's clock."""
+    is_versioned: bool = False
+    """Whether it has a version id, so that deleting it only hides it. A listing does not tell."""
 
     @property
     def stamp(self) -> str:
@@ -70,6 +74,8 @@ class Bucket(Protocol):
     location: str
     """Tells this prefix from all others."""
     page_size: int
+    billed_days_min: int
+    """The minimum storage duration: an object that is deleted earlier is still billed for so many days."""
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
         """Write an object whole or not at all, and return its etag; `NoSpaceError` at the quota."""

@@ -49,6 +49,8 @@ class ObjectCompaction:
         self._searched = set[int]()
         """The objects that were read for blocks which are damaged elsewhere."""
         self.turn = asyncio.Lock()
+        self.old: set[int] | None = None
+        """The objects that are past the minimum storage duration; None if the service has none."""
 
     async def step(self) -> int:
         """As `BlockStore.compact`, for several objects at a time: what counts in them makes one new object."""
@@ -69,7 +71,9 @@ class ObjectCompaction:
         loads = self._segments.readers[Lane.CARE].index.loads()
         passed_over |= self._context.disk.spooled
         return choose_objects(
-            (one for one in loads if one.number not in passed_over), segment_size=self._context.segment_size
+            (one for one in loads if one.number not in passed_over),
+            segment_size=self._context.segment_size,
+            old=self.old,
         )
 
     async def _empty(self, load: SegmentLoad, *, merging: bool) -> tuple[StoredObject, int] | None:

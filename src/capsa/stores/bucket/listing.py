@@ -40,17 +40,26 @@ class Listing:
     """One comparison, which calls `take_in` on the disk lane.
 
     Objects up to the number `settled` were given up once, or are another process's: they are read whole.
+    Objects that were written before the Unix time `old_before` count as old.
     """
 
     def __init__(
-        self, context: BucketContext, lease: Lease, take_in: Callable[[Sequence[Found]], None], settled: int
+        self,
+        context: BucketContext,
+        lease: Lease,
+        take_in: Callable[[Sequence[Found]], None],
+        settled: int,
+        old_before: float = 0.0,
     ) -> None:
         self._context = context
         self._lease = lease
         self._take_in = take_in
         self._settled = settled
+        self._old_before = old_before
         self._reading_whole = asyncio.Lock()
         self.objects = 0
+        self.old = set[int]()
+        """The numbers of the old objects that the table already had."""
         self.suspects: dict[int, ObjectInfo | None] = {}
         self.postponed = False
         """Whether an object was left out that may be an upload under way."""
@@ -76,6 +85,8 @@ class Listing:
                 self.suspects[stored.number] = info
             elif info is not None and info.stamp != stored.stamp:
                 stamps[stored.number] = info.stamp
+            if info is not None and info.written_at < self._old_before:
+                self.old.add(stored.number)
         if stamps:
             await context.run(Lane.DISK, context.table.set_stamps, stamps)
         names = [name for name in map(parse_name, listed) if name and await context.is_ours(name.node)]

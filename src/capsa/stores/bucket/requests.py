@@ -32,6 +32,8 @@ class Requests:
         self._entropy = entropy
         self.months: dict[str, Usage] = {}
         """All are kept, so that a clock that jumps there and back renews no budget."""
+        self.is_versioned: bool | None = None
+        """Whether any object that was read had a version id; None until one was read."""
 
     @property
     def usage(self) -> Usage:
@@ -56,7 +58,9 @@ class Requests:
             return await self._bucket.get(name, start, stop)
 
         found = await self._repeat(attempt, (stop - start) / _DOWNLOAD_RATE)
-        self.usage.downloaded_bytes += len(found[0]) if found else 0
+        if found:
+            self.usage.downloaded_bytes += len(found[0])
+            self.is_versioned = self.is_versioned or found[1].is_versioned
         return found
 
     async def look_up(self, name: str) -> ObjectInfo | None:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
 
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.installation import how_to_add
@@ -22,10 +23,13 @@ _MESSAGE: Final = re.compile(r"<Message>([^<]*)")
 _REGION: Final = re.compile(r"<Region>([\w-]{1,63})</Region>", re.ASCII)
 _FULL: Final = re.compile(r"quota|storage ?full|storage cap|insufficient ?(storage|capacity)", re.IGNORECASE)
 """S3 has no quotas, so each service has its own words. Garage and Backblaze say them with AccessDenied."""
+_WANTS_CHECKSUM: Final = re.compile(r"Content-MD5|x-amz-checksum", re.IGNORECASE)
+"""Object Lock demands a checksum with each write. Some other services refuse one, so it is sent only on demand."""
+_WASABI_DAYS: Final = 90
+"""Wasabi's minimum storage duration for pay-as-you-go accounts."""
 _CAUSES: Final = {
     "ConnectionRefused": "the connection was refused",
     "dns error": "its host name is not found",
-    "InvalidCertificate": "its certificate is not trusted",
     "InvalidContentType": "it does not speak https",
     "InvalidListResponse": "its answer is not S3",
     "TimedOut": "the connection timed out",
@@ -49,7 +53,9 @@ class S3Bucket:
         self._region = region or "us-east-1"
         self._credentials = credentials
         self._authorities = authorities
-        self._client: tuple[S3Store, Credentials, str] | None = None
+        self._sends_checksum = False
+        self._client: tuple[S3Store, Credentials, str, bool] | None = None
+        self.billed_days_min = _WASABI_DAYS if (urlsplit(endpoint).hostname or "").endswith(".wasabisys.com") else 0
 
     def check(self) -> None:
         """Raise `UsageError` without obstore or credentials. Sends nothing."""
@@ -102,6 +108,7 @@ class S3Bucket:
                 ours = _explain(str(error), writing=writing)
                 if isinstance(ours, BucketRefusedError):
                     self._region = _find(_REGION, str(error)) or self._region
+                    self._sends_checksum |= bool(_WANTS_CHECKSUM.search(_find(_MESSAGE, str(error))))
                     if self._connect() is not client:
                         ours = BucketError(ours.message, ours.hint)
                 raise ours from None
@@ -109,19 +116,21 @@ class S3Bucket:
             raise BucketRefusedError(error.message, error.hint) from None
 
     def _connect(self) -> S3Store:
-        """Return the client for the present credentials and region."""
+        """Return the client for the present credentials, region and choice of checksum."""
         try:
             from obstore.store import S3Store
         except ImportError:
             raise UsageError("A store in a bucket needs the package obstore.", how_to_add("cloud")) from None
         key = self._credentials()
-        if self._client is not None and self._client[1:] == (key, self._region):
+        if self._client is not None and self._client[1:] == (key, self._region, self._sends_checksum):
             return self._client[0]
         config: S3Config = {"access_key_id": key.key_id, "secret_access_key": key.secret, "region": self._region}
         config["disable_bulk_delete"] = True
         options: ClientConfig = {"allow_http": self._endpoint.startswith("http:"), "timeout": "1d"}
         if key.token:
             config["session_token"] = key.token
+        if self._sends_checksum:
+            config["checksum_algorithm"] = "SHA256"
         if self._endpoint:
             config["endpoint"] = self._endpoint
         if self._authorities:
@@ -139,7 +148,7 @@ class S3Bucket:
             raise UsageError(
                 "The bucket's client cannot be set up.", "Check the system's certificates, and tls_authorities."
             ) from None
-        self._client = client, key, self._region
+        self._client = client, key, self._region, self._sends_checksum
         return client
 
 
@@ -163,6 +172,21 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
     said = f"{status} {code}".strip()
     if code == "AuthorizationHeaderMalformed" or "BareRedirect" in text:
         return BucketRefusedError("The bucket is in another region.", "Name it with --store-region.")
+    if code in ("InvalidRegionName", "InvalidRegion"):
+        return BucketRefusedError(
+            "The bucket's service does not know this region.",
+            "Name its region with --store-region, which overrides AWS_REGION. Cloudflare R2 needs 'auto'.",
+        )
+    if not status and "CaUsedAsEndEntity" in text:
+        return BucketError(
+            "The bucket's certificate is that of an authority (CA:TRUE), which a server must not use as its own.",
+            "Create it with 'openssl req -x509 -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:HOST'.",
+        )
+    if not status and "InvalidCertificate" in text:
+        return BucketError(
+            "The bucket cannot be reached: its certificate is not trusted.",
+            "Check its host name and dates. Add a self-signed certificate or your own authority to tls_authorities.",
+        )
     if not status:
         cause = next((cause for sign, cause in _CAUSES.items() if sign in text), "the connection failed")
         return BucketError(f"The bucket cannot be reached: {cause}.", WAIT_HINT)
@@ -178,6 +202,15 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
         return BucketRefusedError("The bucket's service has another time than this computer.", "Set the clock.")
     if code == "InvalidObjectState":
         return BucketRefusedError("The bucket has archived an object.", "Restore it, and remove the lifecycle rule.")
+    if "cap exceeded" in message.lower():
+        return BucketRefusedError(
+            "The bucket's account has reached its daily cap on requests or downloads.",
+            "Raise the cap at the service (Backblaze: Caps & Alerts), or wait until the next day.",
+        )
+    if _WANTS_CHECKSUM.search(message):
+        return BucketRefusedError(
+            f"The bucket demands another checksum than capsa sent ({said}).", "Use a bucket without Object Lock."
+        )
     if status in ("401", "403") or "Token" in code:
         return BucketRefusedError(
             f"The bucket refuses the credentials{' for writing' if writing else ''} ({said}).",
@@ -191,7 +224,9 @@ def _find(pattern: re.Pattern[str], text: str) -> str:
 
 
 def _info(meta: ObjectMeta) -> ObjectInfo:
-    return ObjectInfo(meta["path"], meta["size"], _etag(meta["e_tag"]))
+    # Only the answer to a GET shows versioning: R2 and Garage have none, but answer a PUT with a version id.
+    is_versioned = meta["version"] not in (None, "", "null")
+    return ObjectInfo(meta["path"], meta["size"], _etag(meta["e_tag"]), meta["last_modified"].timestamp(), is_versioned)
 
 
 def _etag(given: str | None) -> str:

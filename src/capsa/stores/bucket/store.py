@@ -18,6 +18,7 @@ from typing import Final
 
 from capsa.core.bucket.budget import Budget, Usage
 from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
+from capsa.core.bucket.writers import WRITERS
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, RefusedError
@@ -51,6 +52,7 @@ _AGAIN_SECONDS: Final = 1800.0
 """Between looks at objects that are in doubt."""
 _SAVE_SECONDS: Final = 300.0
 _ALARM_PAUSE_SECONDS_MAX: Final = 300.0
+_PROBE_SECONDS: Final = 3.0
 _BOUNDLESS: Final = 2**50
 _REBUILD_ROUNDS: Final = 4
 _UNREADABLE_SHARE: Final = 10
@@ -105,6 +107,7 @@ class BucketStore(SegmentStore):
             requests, self._table, self._spool, workers, clock, short_id(node), self._is_ours, segment_size
         )
         self._location = bucket.location.encode()
+        self._billed_s_min = bucket.billed_days_min * 86400.0
         self._find_predecessors = predecessors
         self._predecessors: set[str] | None = None
         self._keeps_files = partial(keeps_files, disk, owner, node)
@@ -145,6 +148,16 @@ class BucketStore(SegmentStore):
         """Return the bytes that are not in the bucket yet."""
         return self._uploader.size
 
+    async def is_versioned(self) -> bool:
+        """Whether the bucket keeps deleted objects as versions; False if that cannot be found out now."""
+        requests = self._context.requests
+        if requests.is_versioned is None and self.outage is None:
+            with suppress(BucketError, TimeoutError):
+                async with asyncio.timeout(_PROBE_SECONDS):
+                    if markers := await requests.page(WRITERS):
+                        await requests.look_up(markers[-1].name)
+        return bool(requests.is_versioned)
+
     def space(self) -> tuple[int, int]:
         """Return free and total bytes: no bound, while the home's disk has room for spool and index."""
         free, total = self._spool.space()
@@ -178,6 +191,7 @@ class BucketStore(SegmentStore):
         upkeep = Upkeep(context, segments, self._uploader, self.budget)
         self._inspection = Inspection(context, segments, lease, upkeep)
         self._object_compaction = ObjectCompaction(context, segments, lease, self._uploader, upkeep, self._inspection)
+        self._object_compaction.old = set() if self._billed_s_min else None
         self._inspection.suspects = suspects
         await self._uploader.look()
 
@@ -330,8 +344,9 @@ class BucketStore(SegmentStore):
             await self._lease.renew(marking=self._serving)
             is_alarmed, alarms = alarm.triggered.is_set(), alarm.count
             settled = await context.run(Lane.CARE, self._table.highest)
-            listing = Listing(context, self._lease, self._take_in, settled)
+            listing = Listing(context, self._lease, self._take_in, settled, self._clock.now() - self._billed_s_min)
             await listing.compare()
+            self._object_compaction.old = listing.old if self._billed_s_min else None
         self._listed(listing)
         self._inspection.suspects |= listing.suspects
         if is_alarmed:

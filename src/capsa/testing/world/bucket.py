@@ -30,9 +30,12 @@ class SimBucket:
 
     location = "simulated"
     page_size = 7
+    billed_days_min = 0
 
     def __init__(self, *, latency_s: float = 0.0, upload_rate: float = math.inf) -> None:
         self.objects: dict[str, bytes] = {}
+        self.written_at: dict[str, float] = {}
+        """The Unix times of objects, as far as a test sets them."""
         self.unlisted = set[str]()
         self.quota = math.inf
         self.trouble: Callable[[str, str], Trouble | None] = lambda method, name: None
@@ -69,7 +72,8 @@ class SimBucket:
             self.objects.pop(name, None)
 
     def _info(self, name: str) -> ObjectInfo:
-        return ObjectInfo(name, len(self.objects[name]), blake3(self.objects[name]).hexdigest(16))
+        data = self.objects[name]
+        return ObjectInfo(name, len(data), blake3(data).hexdigest(16), self.written_at.get(name, math.inf))
 
     @asynccontextmanager
     async def _request(self, method: str, name: str) -> AsyncIterator[None]:

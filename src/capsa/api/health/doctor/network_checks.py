@@ -79,6 +79,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
             routes = group.create_task(_routes(link))
             answers = group.create_task(_answers(link, others))
             own = group.create_task(_own_addresses(connection, facts, status.reachable))
+        findings += machine.check_versioning(versioned=facts.versioned)
         if connection.facts.serving:
             findings.append(machine.check_node_version(node=connection.facts.version, command=str(this_build())))
             bound = None if status.bucket else disk

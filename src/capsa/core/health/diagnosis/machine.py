@@ -72,6 +72,18 @@ def check_disk(disk: DiskFacts) -> Finding:
     return Finding("disk", Level.OK, f"The disk of this home is {used} % full.")
 
 
+def check_versioning(*, versioned: bool) -> list[Finding]:
+    """Give the lifecycle rule that a versioned bucket needs. It is a note, since capsa cannot see the rules."""
+    note = Finding(
+        "bucket",
+        Level.NOTE,
+        "The bucket is versioned: without a lifecycle rule, deleted objects are kept and billed for ever.",
+        "Add a rule that expires only noncurrent versions: NoncurrentVersionExpiration after 1 day, with "
+        "ExpiredObjectDeleteMarker. At Backblaze, choose 'Keep only the last version of the file'.",
+    )
+    return [note] if versioned else []
+
+
 def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -> Finding:
     """Check that the disk has room for what is offered to others and not `used`; None if nothing was offered.
 
