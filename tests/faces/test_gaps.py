@@ -88,12 +88,18 @@ def test_files_are_fetched(desktop, tmp_path):
     assert [path.read_text() for path in tmp_path.rglob("*") if path.is_file()] == ["thesis", "thesis"]
 
 
-def test_a_mount_shows_what_it_can_and_says_so_while_it_runs(desktop, tmp_path):
+def test_a_mount_gives_known_files_but_no_shorter_listing_and_says_so_while_it_runs(desktop, tmp_path):
     words = [sys.executable, "-m", "capsa", "--home", desktop.home, "--json", "mount", tmp_path]
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as mount:
         try:
             assert '"ready"' in mount.stdout.readline()
-            assert {"early", "note"} & {one.name for one in (tmp_path / "now").iterdir()} == {"early"}
+            for folder in ("now", "now/docs", "snapshots", "snapshots/latest"):
+                with pytest.raises(OSError, match="Input/output error"):
+                    list((tmp_path / folder).iterdir())
+            with pytest.raises(OSError, match="Input/output error"):
+                (tmp_path / "now/note").stat()
+            assert (tmp_path / "now/early").stat().st_size == 5
+            assert {one.name for one in (tmp_path / "snapshots/first/docs").iterdir()} == {"thesis", "draft"}
             assert (tmp_path / "now/docs/thesis").read_text() == "thesis"
         finally:
             mount.terminate()

@@ -16,8 +16,12 @@ import capsa
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.mount import volume
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.encode.roots import RootReader
+from capsa.client.listings import snapshots
 from capsa.client.scan.mounts import Borders
+from capsa.core.catalog.gaps import Gap
+from capsa.core.ids import NodeId
 from capsa.faces.mount import session
 from capsa.faces.mount.operations import Operations
 from tests.faces.cli.inprocess import run, run_well
@@ -216,6 +220,63 @@ def test_a_block_that_is_lost_is_an_error_not_a_missing_file(home):
             kernel.fails(errno.EIO, kernel.names, "/now")
 
     assert mounted(home, work) == ["/now"]
+
+
+def test_a_gap_in_the_catalog_fails_the_listings_that_it_may_shorten_until_it_closes(home, monkeypatch):
+    monkeypatch.setattr(volume, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(volume, "_DOUBT_SECONDS", 0)
+    with capsa.Client(home) as client:
+        client.write("d/a", b"a")
+    run_well(home, "snapshot", "--name", "tax")
+    gaps, read = {(laptop := NodeId(bytes(32))): Gap(laptop, "laptop")}, CurrentContents.read
+
+    async def with_gaps(contents):
+        contents.gaps |= gaps
+        return await read(contents)
+
+    def work(kernel):
+        snapshot = f"/snapshots/{kernel.operations.readlink('/snapshots/tax')}"
+        for folder in ("/now", "/now/d", "/snapshots", "/snapshots/latest", "/snapshots/latest/d"):
+            kernel.fails(errno.EIO, kernel.names, folder)
+            kernel.fails(errno.EIO, kernel.stat, f"{folder}/x")
+        kernel.fails(errno.EIO, kernel.open, "/now/x")
+        assert {kernel.read(f"{top}/d/a") for top in ("/now", "/snapshots/latest", snapshot)} == {b"a"}
+        assert (kernel.names("/"), kernel.names(f"{snapshot}/d")) == (["now", "snapshots"], ["a"])
+        kernel.fails(errno.ENOENT, kernel.stat, f"{snapshot}/x")
+        gaps.clear()
+        assert kernel.names("/now/d") == ["a"]
+        kernel.fails(errno.ENOENT, kernel.stat, "/now/x")
+
+    monkeypatch.setattr(CurrentContents, "read", with_gaps)
+    assert set(mounted(home, work)) == {"/now"}
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_snapshot_whose_record_cannot_be_read_is_listed_and_gives_an_error(home, monkeypatch, count):
+    monkeypatch.setattr(volume, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(volume, "_DOUBT_SECONDS", 0)
+    for number in range(count):
+        with capsa.Client(home) as client:
+            client.write(f"{number}", b"")
+            client.snapshot()
+    fetch = snapshots.fetch_small
+
+    async def losing(link, contents, entries, out_of_reach=None):
+        return await fetch(link, contents, sorted(entries, key=lambda one: one.lamport)[:-1], out_of_reach)
+
+    def work(kernel):
+        with mock.patch.object(snapshots, "fetch_small", losing):
+            *readable, unreadable, latest = sorted(kernel.names("/snapshots"))
+            assert [kernel.names(f"/snapshots/{name}") for name in readable] == [["0"]] * (count - 1)
+            for name in (unreadable, latest):
+                assert stat.S_ISDIR(kernel.stat(f"/snapshots/{name}").st_mode)
+                kernel.fails(errno.EIO, kernel.names, f"/snapshots/{name}")
+                kernel.fails(errno.EIO, kernel.stat, f"/snapshots/{name}/{count - 1}")
+            kernel.fails(errno.EIO, kernel.stat, "/snapshots/tax")
+            assert len(kernel.names("/now")) == count
+        assert len(kernel.names("/snapshots/latest")) == count
+
+    assert "/snapshots/latest" in mounted(home, work)
 
 
 def test_a_backup_does_not_enter_a_mount(tmp_path):

@@ -9,9 +9,10 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.mount.stats import Scope
 from capsa.api.restore.choice import rank_backups, with_later_files
 from capsa.api.view.tree import Tree
-from capsa.client.listings.snapshots import StoredSnapshot, open_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshots
 from capsa.core.snapshots.folder_names import LATEST, name_folders, name_links
-from capsa.core.snapshots.selector import select_snapshots
+from capsa.core.snapshots.selector import ID_SHOWN, select_snapshots
+from capsa.errors import NotFoundError
 
 _OPEN_MAX: Final = 8
 
@@ -27,12 +28,14 @@ class Shelf:
         names: Mapping[str, str],
     ) -> None:
         self._connection = connection
-        self.names = name_folders(snapshots, names)
-        self.links = name_links(snapshots, self.names)
-        self._shown = {self.names[one.id]: [one] for one in snapshots}
-        self.scopes = {self.names[one.id]: Scope(one.id.encode(), one.created * 10**9) for one in snapshots}
+        self.names = name_folders([one for one in snapshots if not isinstance(one, UnreadableSnapshot)], names)
+        folders = name_folders(snapshots, self.names)  # an unreadable one keeps no name: its whole id is unknown
+        self.unreadable = {folders[one.id]: one for one in snapshots if isinstance(one, UnreadableSnapshot)}
+        self.links = name_links(snapshots, folders)
+        self._shown = {folders[one.id]: [one] for one in snapshots}
+        self.scopes = {folders[one.id]: Scope(one.id.encode(), one.created * 10**9) for one in snapshots}
         if snapshots:
-            newest = self._shown[LATEST] = select_snapshots(LATEST, latest, "", connection.clock.now())
+            newest = self._shown[LATEST] = select_snapshots(LATEST, latest or snapshots, "", connection.clock.now())
             self.scopes[LATEST] = Scope(LATEST.encode(), newest[-1].created * 10**9)
         self._open: dict[str, Tree] = {}
 
@@ -41,11 +44,19 @@ class Shelf:
         cls, connection: HomeConnection, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
     ) -> Shelf:
         """Show these snapshots, the oldest first; some have their `names` already, by id."""
-        latest = []
-        for prefix in dict.fromkeys(one.prefix for one in snapshots):
-            series = [one for one in snapshots if one.prefix == prefix]
+        latest, readable = [], [one for one in snapshots if not isinstance(one, UnreadableSnapshot)]
+        for prefix in dict.fromkeys(one.prefix for one in readable):
+            series = [one for one in readable if one.prefix == prefix]
             latest.append(next(iter(await rank_backups(connection, series)), series[-1]))
         return cls(connection, snapshots, latest, names)
+
+    def check_readable(self, name: str) -> None:
+        """Raise `NotFoundError` if a name stands, or may stand, for a snapshot whose record cannot be read."""
+        is_uncertain = name == LATEST or name not in self.scopes
+        for folder, snapshot in self.unreadable.items():
+            if is_uncertain or name == folder:
+                hint = "Try again when more nodes are running. If it is lost, 'capsa forget' removes it."
+                raise NotFoundError(f"The snapshot {snapshot.id[:ID_SHOWN]} cannot be read.", hint)
 
     async def open(self, name: str) -> Tree:
         """Return what one of the `scopes` shows."""

@@ -1,7 +1,8 @@
 """The tree that a mount shows: `now/`, and `snapshots/` with a folder for each, links for names, and `latest`.
 
 Paths begin with a slash, and have bytes that are no UTF-8 as in PEP 383. What is not there is None: a `NotFoundError`
-means a block that is lost.
+means a block that is lost. Where names may be missing, a listing is an error, and so is a name that is not found:
+programs such as `rsync --delete` would take a shorter listing for the truth.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ _DOUBT_SECONDS: Final = 10.0
 _ROOTS_MAX: Final = 128
 _ROOTS_SIZE_MAX: Final = 2 * 1024 * 1024
 _ROOTS_SECONDS: Final = 3.0
+_INCOMPLETE: Final = "Files may be missing or out of date"
 _NO_INDEX: Final = ("/.metadata_never_index", "/.trackerignore")
 """Empty files that are not listed. They keep out Spotlight and GNOME's search, which would fetch everything."""
 
@@ -94,6 +96,8 @@ class Volume:
 
     def _show(self, contents: CurrentContents) -> None:
         self._contents, self._pages = contents, self._connection.catalog.pages
+        self._gaps = dict(contents.gaps)
+        """The gaps of the catalog itself. Reading the snapshots may add others to `contents`, which hide no file."""
         self._shelf: Shelf | None = None
         self._known: dict[str, Stat] = {}
         self._older: dict[str, Stat] = {}
@@ -105,7 +109,7 @@ class Volume:
     def incompleteness(self) -> IncompleteError | None:
         """Return why files or snapshots may be missing now: another computer's list of files cannot be read."""
         gaps = self._connection.link.gaps.since(self._gap_mark)
-        return incomplete(gaps, "Files may be missing or out of date") if gaps else None
+        return incomplete(gaps, _INCOMPLETE) if gaps else None
 
     def known(self, path: str) -> Stat | None:
         """Return the status of a path if it is at hand. Any thread may call this."""
@@ -128,6 +132,8 @@ class Volume:
         else:
             entries = {path: self._stats.of(place.scope, place.item)}
         self._remember(shown, entries)
+        if path not in entries:
+            await self._check_complete(path)
         return entries.get(path)
 
     async def listing(self, path: str, start: str = "") -> Listing | None:
@@ -140,6 +146,7 @@ class Volume:
         return found
 
     async def _list(self, path: str, start: str = "") -> Listing | None:
+        await self._check_complete(path)
         shown, unlisted = self._contents, self._unlisted
         if path == SEPARATOR:
             return Listing([(NOW, self._stats.of(self._scope, Item(""))), (SNAPSHOTS, self._own(f"/{SNAPSHOTS}"))])
@@ -178,11 +185,22 @@ class Volume:
     async def open(self, path: str) -> tuple[OpenFile, Stat] | None:
         """Open the version that a path has now, for `spans`."""
         await self._refresh()
-        place = await self._find(path)
+        if (place := await self._find(path)) is None:
+            await self._check_complete(path)
         if place is None or (version := place.item.version) is None or version.kind is not Kind.FILE:
             return None
         root = await self._reader.inlined(await self._reader.open(version.cap))
         return OpenFile(version.page_id, root), self._stats.of(place.scope, place.item, root)
+
+    async def _check_complete(self, path: str) -> None:
+        """Raise `CapsaError` if names may be missing at or below a path. A single snapshot has a listing of its own."""
+        top, _, rest = path[1:].partition(SEPARATOR)
+        name, depends_on_catalog = rest.partition(SEPARATOR)[0], top in (NOW, SNAPSHOTS)
+        if top == SNAPSHOTS and name:
+            (shelf := await self._snapshots()).check_readable(name)
+            depends_on_catalog = name == LATEST or name not in shelf.scopes
+        if depends_on_catalog and self._gaps:
+            raise incomplete(self._gaps.values(), _INCOMPLETE)
 
     async def _refresh(self) -> None:
         if self._time() < self._fresh_until:
@@ -192,7 +210,7 @@ class Volume:
                 self._gap_mark = self._connection.link.gaps.mark
                 contents = await self._connection.contents()
                 is_same = contents.roots == self._contents.roots and self._pages is self._connection.catalog.pages
-                if not is_same or self._time() >= self._doubted_at + _DOUBT_SECONDS:
+                if not is_same or contents.gaps != self._gaps or self._time() >= self._doubted_at + _DOUBT_SECONDS:
                     self._show(contents)
                 self._fresh_until = self._time() + (FRESH_SECONDS if contents.is_plain else _DOUBT_SECONDS)
 
@@ -210,10 +228,10 @@ class Volume:
             async with self._turn:
                 if self._shelf is None:
                     link, contents = self._connection.link, self._contents
-                    found = await read_snapshots(link, contents)
+                    found = await read_snapshots(link, contents, with_unreadable=True)
                     self._shelf = await Shelf.of(self._connection, found, self._names)
                     self._names = self._shelf.names
-                    if not contents.is_plain:
+                    if self._shelf.unreadable or not contents.is_plain:
                         self._doubt()
         return self._shelf
 

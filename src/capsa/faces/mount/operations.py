@@ -18,7 +18,7 @@ from capsa.api.mount.spans import OpenFile
 from capsa.api.mount.stats import Stat
 from capsa.api.mount.volume import NOW, Volume, may_change
 from capsa.core.files.pages import NAME_SIZE_MAX
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, IncompleteError
 from capsa.faces.mount.versions import Versions
 
 T = TypeVar("T")
@@ -48,7 +48,7 @@ class _Folder(Struct):
 class Operations:
     """The methods that mfusepy calls. They raise `OSError`: `EIO` where reading fails, and `complain` gets why.
 
-    It also gets why listings may lack files.
+    It also gets why files may be out of date.
     """
 
     use_ns = True
@@ -214,9 +214,11 @@ class Operations:
         try:
             async with self._volume.watchdog.watching():
                 found = await work
-            if (gaps := self._volume.incompleteness()) is not None:  # an error would keep the owner from the rest
+            if (gaps := self._volume.incompleteness()) is not None:  # what was found may be out of date
                 self._complain(f"/{NOW}", gaps)
             answer.set_result(found)
+        except IncompleteError as error:  # it is the same for all paths, and is printed once
+            self._complain(f"/{NOW}", error)
         except CapsaError as error:
             self._complain(path, error)
         except Exception as error:  # noqa: BLE001 - the other files can still be read
