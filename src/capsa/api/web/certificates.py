@@ -1,11 +1,16 @@
-"""The certificate that a home makes for its page: encrypted, though no company has signed it.
+"""The TLS certificate that a node makes for itself, and the certificate authority that devices trust for it.
 
-http.certificate   the certificate and its key, in PEM format
+iOS can trust only an authority. This one signs one server certificate, and its private key is never stored, so nobody
+can make it vouch for another site. Name constraints alone would not do: clients may ignore those of a trust anchor.
+
+http.certificate   the server certificate, its key, and the authority's certificate, in PEM format
+certificate.pem    the last certificate of that file: the authority's, or the self-signed one of an earlier release
 """
 
 from __future__ import annotations
 
 import ipaddress
+import re
 import socket
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -29,6 +34,19 @@ _LASTS: Final = timedelta(days=800)
 """Phones take none that lasts longer than 825 days."""
 _RENEWED: Final = timedelta(days=30)
 _CLOCKS_DIFFER: Final = timedelta(days=1)
+_HOST_NAME: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
+"""Clients reject the whole authority if one of its name constraints is malformed."""
+_SIGNS_CERTIFICATES: Final = x509.KeyUsage(
+    digital_signature=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    key_cert_sign=True,
+    crl_sign=False,
+    encipher_only=False,
+    decipher_only=False,
+)
 _SHOWN: Final = 8
 """Bytes of a fingerprint that people compare."""
 
@@ -47,37 +65,56 @@ def own_certificate(root: Path, clock: Clock) -> OwnCertificate:
     with suppress(OSError, ValueError):
         certificate = x509.load_pem_x509_certificate(path.read_bytes())
     if certificate is None or not certificate.not_valid_before_utc < now < certificate.not_valid_after_utc - _RENEWED:
-        certificate, key = _make(now)
+        certificate, key, authority = _make(now)
         pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        write_file(path, certificate.public_bytes(Encoding.PEM) + pem)
+        write_file(path, certificate.public_bytes(Encoding.PEM) + pem + authority.public_bytes(Encoding.PEM))
+        write_file(root / _PUBLIC_FILE, authority.public_bytes(Encoding.PEM))
     return OwnCertificate(path, certificate.fingerprint(hashes.SHA256())[:_SHOWN].hex(":").upper())
 
 
 def public_certificate(root: Path, clock: Clock) -> Path:
-    """Return a file with the certificate of a home, without its key: programs that are to trust it get a copy."""
-    certificate = x509.load_pem_x509_certificate(own_certificate(root, clock).path.read_bytes())
+    """Return a file with the certificate that other devices are to trust. It contains no private key."""
+    certificate = x509.load_pem_x509_certificates(own_certificate(root, clock).path.read_bytes())[-1]
     write_file(path := root / _PUBLIC_FILE, certificate.public_bytes(Encoding.PEM))
     return path
 
 
-def _make(now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
-    key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "capsa")])
+def _make(now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey, x509.Certificate]:
+    """Return a server certificate for this computer's names and addresses, its key, and its authority's certificate."""
+    key, authority_key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
     own = socket.gethostname()
-    names: list[x509.GeneralName] = [
-        x509.IPAddress(ipaddress.ip_address(host)) for host in (*own_hosts(), "127.0.0.1", "::1")
-    ]
-    names += [x509.DNSName(host) for host in (own, f"{own}.local", "localhost") if host.isascii()]
-    certificate = (
+    hosts = [x509.DNSName(host) for host in (own, f"{own}.local", "localhost") if _HOST_NAME.fullmatch(host)]
+    addresses = [ipaddress.ip_address(host) for host in dict.fromkeys((*own_hosts(), "127.0.0.1", "::1"))]
+    permitted = [*hosts, *(x509.IPAddress(ipaddress.ip_network(address)) for address in addresses)]
+    key_id = x509.SubjectKeyIdentifier.from_public_key(authority_key.public_key())
+    # A device may trust the authorities of several nodes, and lists them by name.
+    issuer = _name(f"capsa {hosts[0].value[:40]} {key_id.digest[:4].hex()}")
+    common = (
         x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
+        .issuer_name(issuer)
         .not_valid_before(now - _CLOCKS_DIFFER)
         .not_valid_after(now + _LASTS)
-        .add_extension(x509.SubjectAlternativeName(names), critical=False)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
-        .sign(key, hashes.SHA256())
     )
-    return certificate, key
+    authority = (
+        common.subject_name(issuer)
+        .public_key(authority_key.public_key())
+        .serial_number(x509.random_serial_number())
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_SIGNS_CERTIFICATES, critical=True)
+        .add_extension(x509.NameConstraints(permitted, None), critical=True)
+        .add_extension(key_id, critical=False)
+    )
+    server = (
+        common.subject_name(_name("capsa node"))
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(x509.SubjectAlternativeName([*map(x509.IPAddress, addresses), *hosts]), critical=False)
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(key_id), critical=False)
+    )
+    return server.sign(authority_key, hashes.SHA256()), key, authority.sign(authority_key, hashes.SHA256())
+
+
+def _name(common_name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
