@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import struct
 import tracemalloc
 import zipfile
 import zlib
@@ -10,9 +11,11 @@ from datetime import UTC
 
 import pytest
 
-from capsa.core.files.zip_format import Member, ZipLayout
+from capsa.core.files.zip_format import Member, ZipLayout, deflate_blocks
 
 FILE, NOON = 0o100640, 1_750_075_200
+WIDE = 4_294_312_026
+"""The smallest size that takes 2**32 bytes as deflate blocks."""
 
 
 def small(layout, name, data=b"", mtime=NOON):
@@ -38,21 +41,48 @@ def test_a_time_that_the_format_lacks_is_the_nearest(mtime, year):
     assert opened(layout, small(layout, b"a", mtime=mtime)).getinfo("a").date_time[0] == year
 
 
+def streamed(data):
+    """Read a member with a data descriptor as streaming readers do; return it, if its CRC fits, and the rest."""
+    flags, method, name, extra = struct.unpack_from("<6xHH16xHH", data)
+    assert (flags & 8, method) == (8, zipfile.ZIP_DEFLATED)
+    inflater = zlib.decompressobj(-15)
+    content = inflater.decompress(data[30 + name + extra :])
+    mark, crc, *sizes = struct.unpack_from("<4sIII", rest := inflater.unused_data)
+    assert (mark, sizes) == (b"PK\7\x08", [len(data) - 30 - name - extra - len(rest), len(content)])
+    return content, crc == zlib.crc32(content), rest[16:]
+
+
+@pytest.mark.parametrize("size", [2**16 + 1, 3 * 2**15, 200_000])
+def test_a_streaming_reader_finds_the_end_of_a_large_member_and_rejects_an_abandoned_one(size):
+    layout, data = ZipLayout(), (b"PK\7\x08" * size)[:size]
+    broken, film, first = Member(b"broken", size, FILE, NOON), Member(b"film", size, FILE, NOON), data[: 2**16]
+    body = layout.header(broken) + deflate_blocks(first) + layout.abandon(broken, zlib.crc32(first), len(first))
+    body += layout.header(film) + deflate_blocks(first) + deflate_blocks(data[2**16 :])
+    body += layout.descriptor(film, zlib.crc32(data))
+    content, is_intact, rest = streamed(body)
+    assert (content, is_intact, streamed(rest)) == (first, False, (data, True, b""))
+    archive = opened(layout, body)
+    assert (archive.namelist(), archive.read("film")) == (["film"], data)
+
+
 def test_a_member_that_is_abandoned_does_not_shift_the_others():
     layout, broken = ZipLayout(), Member(b"broken", 100, FILE, NOON)
-    body = small(layout, b"a", b"first") + layout.header(broken) + b"half"
-    layout.abandon(broken, 4)
+    body = small(layout, b"a", b"first") + layout.header(broken) + deflate_blocks(b"half")
+    body += layout.abandon(broken, zlib.crc32(b"half"), 4)
     archive = opened(layout, body + small(layout, b"b", b"last"))
     assert {name: archive.read(name) for name in archive.namelist()} == {"a": b"first", "b": b"last"}
 
 
-@pytest.mark.parametrize("size", [2**32 - 2, 2**32 - 1, 5 * 2**30])
+@pytest.mark.parametrize("size", [WIDE - 1, WIDE, 2**32 - 2, 2**32 - 1, 5 * 2**30])
 def test_members_of_four_gigabytes_and_those_behind_them(tmp_path, size):
     layout, film = ZipLayout(), Member(b"film", size, FILE, NOON)
     with (tmp_path / "sparse.zip").open("w+b") as file:
         file.write(layout.header(film))
-        file.seek(size, io.SEEK_CUR)
-        file.write(layout.descriptor(film, 0) + small(layout, b"behind", b"found"))
+        file.seek(size // 2**20 * len(deflate_blocks(bytes(2**20))), io.SEEK_CUR)
+        file.write(deflate_blocks(bytes(size % 2**20)))
+        end = layout.descriptor(film, 0)
+        assert len(end.partition(b"PK\7\x08")[2]) == (20 if size >= WIDE else 12)
+        file.write(end + small(layout, b"behind", b"found"))
         file.writelines(layout.directory())
         archive = zipfile.ZipFile(file)
         assert (archive.getinfo("film").file_size, archive.read("behind")) == (size, b"found")

@@ -21,7 +21,7 @@ from capsa.client.gets.reader import FileReader, check_digest, check_root
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import unspell
 from capsa.core.files.pages import Kind, Root
-from capsa.core.files.zip_format import Member, ZipLayout
+from capsa.core.files.zip_format import Member, ZipLayout, deflate_blocks
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.runtime import Lane, Workers, concurrently
@@ -154,7 +154,7 @@ class Archiver:
                 if not self._lenient or isinstance(error, LostConnectionError):
                     error.message = f"{piece.version.key} cannot be read. {error.message}"
                     raise
-                self._leave_out(piece.version, error.message)
+                out += self._leave_out(piece.version, error.message)
         return out if len(pieces) == 1 else [b"".join(out)]
 
     def _bytes_of(self, piece: _Piece) -> list[bytes]:
@@ -162,8 +162,7 @@ class Archiver:
         if isinstance(root, CapsaError):
             raise root
         if version.kind is Kind.LINK and not self._trusted:
-            self._leave_out(version, "It is a link of another member.")
-            return []
+            return self._leave_out(version, "It is a link of another member.")
         if version.size <= _PIECE_SIZE:
             return [self._layout.header(self._member(version, root, len(data)), zlib.crc32(data)), data]
         large = self._large = self._large or _LargeFile(self._member(version, root, version.size))
@@ -171,10 +170,10 @@ class Archiver:
         large.digest.update(data)
         if piece.start + _PIECE_SIZE < version.size:
             large.written += len(data)
-            return [data] if piece.start else [self._layout.header(large.member), data]
+            return [deflate_blocks(data)] if piece.start else [self._layout.header(large.member), deflate_blocks(data)]
         check_digest(root, large.digest)
         self._large = None
-        return [data, self._layout.descriptor(large.member, large.crc)]
+        return [deflate_blocks(data), self._layout.descriptor(large.member, large.crc)]
 
     def _member(self, version: VersionEntry, root: Root, size: int) -> Member:
         name = unspell(version.key.removeprefix(self._base)) + b"/" * (version.kind is Kind.FOLDER)
@@ -183,8 +182,8 @@ class Archiver:
         mode = _MODES[version.kind] | root.mode & (0o777 if self._trusted else 0o755)
         return Member(name, size, mode, version.mtime_ns // 10**9)
 
-    def _leave_out(self, version: VersionEntry, why: str) -> None:
-        if self._large is not None:
-            self._layout.abandon(self._large.member, self._large.written)
-        self._large, self._given_up = None, version
+    def _leave_out(self, version: VersionEntry, why: str) -> list[bytes]:
+        """Report a file; return the bytes that end its member, if that was begun."""
+        large, self._large, self._given_up = self._large, None, version
         self.report(f"{version.key.removeprefix(self._base)}: {why}")
+        return [] if large is None else [self._layout.abandon(large.member, large.crc, large.written)]

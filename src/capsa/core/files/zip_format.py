@@ -1,7 +1,9 @@
 """Lay out a ZIP archive from front to back, without compression (PKWARE's APPNOTE.TXT, sections 4.3 to 4.5).
 
 `zipfile` keeps an object of half a kilobyte for each member until the end; here the directory waits compressed. Data
-descriptors and ZIP64 are used only where they must be, since some extractors stumble over them.
+descriptors and ZIP64 are used only where they must be, since some extractors stumble over them. A member with a data
+descriptor is wrapped in uncompressed deflate blocks (RFC 1951, section 3.2.4): streaming readers such as Java's
+`ZipInputStream` cannot find its end otherwise.
 """
 
 from __future__ import annotations
@@ -26,6 +28,10 @@ _DOS_FOLDER: Final = 0x10
 _DOS_TIMES: Final = (315_619_200, 4_354_646_400)
 """From 1980 to 2107, in every time zone."""
 _DIRECTORY_PIECE: Final = 256 * 1024
+_STORED, _DEFLATED = 0, 8
+_BLOCK_SIZE: Final = 32 * 1024
+_BLOCK_HEADER: Final = struct.Struct("<?HH")
+_LAST_BLOCK: Final = _BLOCK_HEADER.pack(True, 0, 0xFFFF)
 
 
 class Member(Struct, frozen=True):
@@ -35,6 +41,21 @@ class Member(Struct, frozen=True):
     size: int
     mode: int
     mtime: int
+
+
+def deflate_blocks(data: bytes) -> bytes:
+    """Wrap a piece of a member whose header had no CRC. All pieces but the last must be multiples of 32 KiB."""
+    blocks = (memoryview(data)[start : start + _BLOCK_SIZE] for start in range(0, len(data), _BLOCK_SIZE))
+    return b"".join(part for one in blocks for part in (_BLOCK_HEADER.pack(False, len(one), len(one) ^ 0xFFFF), one))
+
+
+def _deflated_size(size: int) -> int:
+    return size + _BLOCK_HEADER.size * -(-size // _BLOCK_SIZE) + len(_LAST_BLOCK)
+
+
+def _has_wide_descriptor(member: Member) -> bool:
+    """Whether a member's data descriptor has sizes of 64 bits. Java 17 expects them only if 32 bits are too few."""
+    return _deflated_size(member.size) > _SIZE_MARK
 
 
 class ZipLayout:
@@ -49,22 +70,27 @@ class ZipLayout:
         self._packed: list[bytes] = []
 
     def header(self, member: Member, crc: int | None = None) -> bytes:
-        """Return what comes before a member's bytes. Without their `crc`, `descriptor` or `abandon` must follow."""
+        """Return what comes before a member's bytes.
+
+        Without their `crc`, they must follow as `deflate_blocks`, and then `descriptor` or `abandon`.
+        """
         header = self._header(member, crc)
         if crc is not None:
-            self._list(member, crc, 0, len(header))
+            self._list(member, crc, 0, member.size)
+            self._offset += len(header) + member.size
         return header
 
     def descriptor(self, member: Member, crc: int) -> bytes:
         """Return what comes after the bytes of a member whose header had no CRC."""
-        form = "<4sIQQ" if member.size >= _SIZE_MARK else "<4sIII"
-        descriptor = struct.pack(form, b"PK\7\x08", crc, member.size, member.size)
-        self._list(member, crc, _HAS_DESCRIPTOR, len(self._header(member, None)) + len(descriptor))
-        return descriptor
+        self._list(member, crc, _HAS_DESCRIPTOR, _deflated_size(member.size))
+        return self._end(member, crc, member.size)
 
-    def abandon(self, member: Member, written: int) -> None:
-        """Leave a member out of the directory after its header and so many of its bytes."""
-        self._offset += len(self._header(member, None)) + written
+    def abandon(self, member: Member, crc: int, written: int) -> bytes:
+        """Return what ends a member after `written` of its bytes, which have this `crc`.
+
+        The directory leaves it out. Streaming readers see a wrong CRC, so they do not take it for the whole file.
+        """
+        return self._end(member, crc ^ 0xFFFF_FFFF, written)
 
     def directory(self) -> Iterator[bytes]:
         """Yield the end of the archive."""
@@ -80,30 +106,40 @@ class ZipLayout:
 
     def _header(self, member: Member, crc: int | None) -> bytes:
         flags, size = (_HAS_DESCRIPTOR, 0) if crc is None else (0, member.size)
-        large = (size, size) if member.size >= _SIZE_MARK else ()
-        fields, tail = self._fields(member, flags, crc or 0, size, large)
+        is_large = _has_wide_descriptor(member) if crc is None else size >= _SIZE_MARK
+        fields, tail = self._fields(member, flags, crc or 0, (size, size), (size, size) if is_large else ())
         return b"PK\3\4" + fields + tail
 
-    def _list(self, member: Member, crc: int, flags: int, around: int) -> None:
-        """Add a member to the directory; it has so many bytes `around` its content."""
-        large = (member.size, member.size, self._offset) if max(member.size, self._offset) >= _SIZE_MARK else ()
-        fields, tail = self._fields(member, flags, crc, member.size, large)
+    def _end(self, member: Member, crc: int, size: int) -> bytes:
+        """Return the last deflate block and the data descriptor after `size` bytes of a member, and move past it."""
+        form = "<4sIQQ" if _has_wide_descriptor(member) else "<4sIII"
+        descriptor = struct.pack(form, b"PK\7\x08", crc, _deflated_size(size), size)
+        self._offset += len(self._header(member, None)) + _deflated_size(size) + len(descriptor)
+        return _LAST_BLOCK + descriptor
+
+    def _list(self, member: Member, crc: int, flags: int, compressed_size: int) -> None:
+        """Add the member that begins at the current offset to the directory."""
+        large = (member.size, compressed_size, self._offset) if max(compressed_size, self._offset) >= _SIZE_MARK else ()
+        fields, tail = self._fields(member, flags, crc, (compressed_size, member.size), large)
         attributes = member.mode << 16 | _DOS_FOLDER * (member.name[-1:] == b"/")
         place = struct.pack("<HHHII", 0, 0, 0, attributes, _SIZE_MARK if large else self._offset)
         self._records += struct.pack("<4sH", b"PK\1\2", _MADE_BY) + fields + place + tail
-        self._count, self._offset = self._count + 1, self._offset + around + member.size
+        self._count += 1
         if len(self._records) >= _DIRECTORY_PIECE:
             self._packed.append(zlib.compress(self._records, 1))
             self._records.clear()
 
-    def _fields(self, member: Member, flags: int, crc: int, size: int, large: tuple[int, ...]) -> tuple[bytes, bytes]:
+    def _fields(
+        self, member: Member, flags: int, crc: int, sizes: tuple[int, int], large: tuple[int, ...]
+    ) -> tuple[bytes, bytes]:
         """Return the fields that a header and the directory have in common, and the name with the extra fields."""
-        name, size = member.name, _SIZE_MARK if large else size
+        name, sizes = member.name, (_SIZE_MARK, _SIZE_MARK) if large else sizes
+        method = _DEFLATED if flags & _HAS_DESCRIPTOR else _STORED
         extra = struct.pack(f"<HH{len(large)}Q", 1, 8 * len(large), *large) if large else b""
         if -(2**31) <= member.mtime < 2**31:
             extra += struct.pack("<2sHBi", b"UT", 5, 1, member.mtime)  # to the second, and in UTC
         flags |= _IS_UTF8 * (name.decode(errors="replace").encode() == name)
         at = datetime.fromtimestamp(min(max(member.mtime, _DOS_TIMES[0]), _DOS_TIMES[1]), UTC).astimezone(self._zone)
         time, day = at.hour << 11 | at.minute << 5 | at.second // 2, at.year - 1980 << 9 | at.month << 5 | at.day
-        fields = (_ZIP64 if large else _PLAIN, flags, 0, time, day, crc, size, size, len(name), len(extra))
+        fields = (_ZIP64 if large else _PLAIN, flags, method, time, day, crc, *sizes, len(name), len(extra))
         return struct.pack("<HHHHHIIIHH", *fields), name + extra
