@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -58,3 +60,18 @@ def test_an_insertion_changes_only_the_chunks_around_it(inserted):
 
 def test_each_owner_has_other_cuts():
     assert len({tuple(map(len, cut(DATA, secret=bytes([number]) * 32))) for number in range(20)}) == 20
+
+
+@pytest.mark.full
+def test_the_cuts_are_the_same_without_the_compiled_extension():
+    script = """
+import sys
+sys.modules["pyfastcdc.cy"] = None
+from tests.core.files.test_cuts import VECTORS, test_cuts_are_frozen
+for vector in VECTORS:
+    test_cuts_are_frozen(vector, 2)
+"""
+    done = subprocess.run(
+        [sys.executable, "-c", script], cwd=Path(__file__).parents[3], capture_output=True, text=True, check=True
+    )
+    assert "fallback to pure python" in done.stderr

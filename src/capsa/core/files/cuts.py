@@ -15,8 +15,8 @@ class Cutter:
 
     def __init__(self, secret: bytes, shape: Shape) -> None:
         """Seed the cuts from the owner's convergence key."""
-        # Here, since few commands cut. Not the package's own name, which falls back to 3 MB/s of pure Python.
-        from pyfastcdc.cy import FastCDC
+        # Here, since few commands cut. Without its extension, the package warns, and makes the same cuts at 3 MB/s.
+        from pyfastcdc import FastCDC
 
         seed = int.from_bytes(derive(secret, Label.CUTS)[:8], "big") >> 1  # the library takes 63 bits
         self._cdc = FastCDC(shape.cut_size, min_size=shape.cut_size // 4, max_size=shape.cut_size_max, seed=seed)
