@@ -165,3 +165,15 @@ async def test_the_card_of_another_network_is_refused(tmp_path):
     ):
         with pytest.raises(UsageError, match="another network"):
             await ann.use_card(await eve.card())
+
+
+async def test_behind_a_second_router_only_the_public_host_is_announced(tmp_path, router):
+    router.address = "192.168.0.2"
+    async with live(tmp_path, "") as network:
+        port = urlsplit((await network.up("ann", link=router)).listen[0]).port
+        async with AsyncClient(tmp_path / "ann") as ann:
+            assert ((await ann.set_router(map_port=True)).state, router.table) == ("failed", {})
+            found = await ann.set_router(host="ann.example.net")
+            assert (found.state, found.addresses) == ("open", (f"tcp://ann.example.net:{port}",))
+            assert list(router.table) == [port]
+            assert "only if the second router forwards" in found.advice

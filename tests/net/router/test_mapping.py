@@ -19,8 +19,8 @@ def pair(protocol, **quirks):
     return router, PortMapping(router)
 
 
-async def refresh(mapping, hop=HOP):
-    await mapping.refresh(Request(hop, 4747, 4747, bytes(range(12))), hop)
+async def refresh(mapping, hop=HOP, **more):
+    await mapping.refresh(Request(hop, 4747, 4747, bytes(range(12)), **more), hop)
     return (mapping.lease.host, mapping.lease.port) if mapping.outcome is Outcome.OPEN else mapping.outcome
 
 
@@ -93,3 +93,13 @@ async def test_a_port_that_went_to_another_computer_is_not_removed():
 async def test_an_answer_with_another_nonce_does_not_count():
     _, mapping = pair("pcp", garble=lambda answer: answer[:24] + bytes(12) + answer[36:])
     assert await refresh(mapping) is Outcome.SILENT
+
+
+@each_protocol
+async def test_a_private_outer_address_is_mapped_only_while_a_public_host_is_named(protocol):
+    router, mapping = pair(protocol, address="192.168.0.2")
+    for _ in range(2):
+        assert (await refresh(mapping, has_public_host=True), router.table) == (("", 4747), {4747: OURS})
+    assert (await refresh(mapping), router.table) == (Outcome.DOUBLE_NAT, {})
+    router.address = "100.64.0.1"
+    assert (await refresh(mapping, has_public_host=True), router.table) == (Outcome.SHARED, {})

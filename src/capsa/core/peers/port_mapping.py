@@ -22,6 +22,7 @@ class Outcome(StrEnum):
     TRYING = "trying"
     OPEN = "open"
     IPV6_ONLY = "ipv6 only"
+    INNER_ONLY = "inner only"
     PUBLIC = "public"
     ELSEWHERE = "elsewhere"
     NO_NODE = "no node"
@@ -44,6 +45,11 @@ WORDS: Final[dict[Outcome, tuple[State, str, str]]] = {
         "open",
         "The router lets other households connect to this computer, but only those that have IPv6.",
         "A household without IPv6 has to open its own router.",
+    ),
+    Outcome.INNER_ONLY: (
+        "open",
+        "The router forwards a port to this computer, but it is behind a second router, which capsa cannot open.",
+        "Other households can connect only if the second router forwards everything to the first (exposed host, DMZ).",
     ),
     Outcome.PUBLIC: ("open", "This computer has a public address, and needs nothing from a router.", ""),
     Outcome.ELSEWHERE: (
@@ -70,7 +76,8 @@ WORDS: Final[dict[Outcome, tuple[State, str, str]]] = {
     Outcome.DOUBLE_NAT: (
         "failed",
         "The router is behind a second router, yours or your provider's, which capsa cannot open.",
-        f"Connect this computer to the router that has the internet line{_OR_OTHERS}",
+        "Connect this computer to the router that has the internet line, or have that router forward everything to the "
+        f"first and give capsa your dynamic DNS name{_OR_OTHERS}",
     ),
     Outcome.NO_ADDRESS: (
         "failed",

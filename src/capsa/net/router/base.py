@@ -38,10 +38,15 @@ class Request(Struct, frozen=True):
     port: int
     outer_port: int
     nonce: bytes
+    has_public_host: bool = False
+    """Whether the owner has named a host at which the internet reaches the router, maybe through a second router."""
 
 
 class Lease(Struct, frozen=True):
-    """Where the internet reaches the port, and for how many seconds. Both functions raise `MappingError`."""
+    """Where the internet reaches the port, and for how many seconds. Both functions raise `MappingError`.
+
+    `host` is empty if the router has only a private address.
+    """
 
     host: str
     port: int
@@ -59,13 +64,19 @@ class MappingError(RefusedError):
         self.code = code
 
 
-def check_public(address: str | bytes) -> str:
-    """Return a router's outer IPv4 address as text; `MappingError` unless the internet reaches it."""
+def check_public(address: str | bytes, *, may_be_private: bool = False) -> str:
+    """Return a router's outer IPv4 address as text; `MappingError` unless the internet reaches it.
+
+    If it `may_be_private`, a private address is returned as an empty text, since it must not be announced.
+    """
     try:
         parsed = IPv4Address(address)
     except ValueError:
         raise MappingError(Outcome.NO_ADDRESS) from None
-    if (outcome := judge_address(parsed.packed)) is not Outcome.OPEN:
+    outcome = judge_address(parsed.packed)
+    if outcome is Outcome.DOUBLE_NAT and may_be_private:
+        return ""
+    if outcome is not Outcome.OPEN:
         raise MappingError(outcome)
     return str(parsed)
 

@@ -19,7 +19,7 @@ class PortMapping:
 
     def __init__(self, link: RouterLink) -> None:
         self._link = link
-        self._hop: Hop | None = None
+        self._terms: tuple[Hop, bool] | None = None
         self._missed = False
         self.lease: Lease | None = None
         self.outcome = Outcome.TRYING
@@ -28,9 +28,9 @@ class PortMapping:
         """Renew the lease, or else try all protocols: a router that restarted may answer at other ports."""
         from capsa.net.router import pcp, upnp  # here, since most nodes map no port
 
-        if request.hop != self._hop:
+        if (terms := (request.hop, request.has_public_host)) != self._terms:  # a lease renews itself on its old terms
             await self.remove()
-            self._hop = request.hop
+            self._terms = terms
         ways: list[Callable[[], Awaitable[Lease]]] = [self.lease.renew] if self.lease else []
         ways.append(partial(pcp.map_by_pcp, self._link, request))
         if not request.hop.is_ipv6:

@@ -38,7 +38,11 @@ async def map_by_pcp(link: RouterLink, request: Request) -> Lease:
         raise MappingError(_PCP_FAILURES.get(result, Outcome.REFUSED))
     remove = partial(_remove_by_pcp, link, request)
     try:
-        host = request.hop.local if request.hop.is_ipv6 else check_public(str(ipv4))
+        host = (
+            request.hop.local
+            if request.hop.is_ipv6
+            else check_public(str(ipv4), may_be_private=request.has_public_host)
+        )
     except MappingError:
         with suppress(MappingError):
             await remove()
@@ -88,7 +92,7 @@ async def map_by_pmp(link: RouterLink, request: Request) -> Lease:
     async def map_for(outer_port: int, seconds: int) -> bytes:
         return await ask(_PMP_REQUEST.pack(_PMP, _MAP_TCP, request.port, outer_port, seconds), 16)
 
-    host = check_public(await ask(bytes((_PMP, _TELL_ADDRESS)), 12))
+    host = check_public(await ask(bytes((_PMP, _TELL_ADDRESS)), 12), may_be_private=request.has_public_host)
     port, seconds = struct.unpack("!2xHI", await map_for(request.outer_port, LEASE_SECONDS))
     if not port or not seconds:
         raise MappingError(Outcome.REFUSED)

@@ -98,7 +98,8 @@ async def _discover(link: RouterLink, hop: Hop, kinds: str) -> list[_Service]:
 
 
 async def _forward(service: _Service, request: Request) -> Lease:
-    host = check_public((await service.call("GetExternalIPAddress")).get("NewExternalIPAddress", ""))
+    address = (await service.call("GetExternalIPAddress")).get("NewExternalIPAddress", "")
+    host = check_public(address, may_be_private=request.has_public_host)
     for port in outer_ports(request.outer_port, request.nonce):
         asked = replace(request, outer_port=port)
         # Some routers call the renewal of a mapping a conflict.

@@ -140,11 +140,14 @@ class PortMapper(Component):
         addresses = [_url(ipv6.local, port6)] if ipv6 and port6 else []  # its router may need no pinhole
         if ip_address(ipv4.local).is_global:  # the router is the provider's
             return Outcome.PUBLIC, [_url(ipv4.local, port), *addresses]
-        forward = self._ipv4.refresh(Request(ipv4, port, stored.outer_port or port, stored.nonce), ipv4)
+        request = Request(ipv4, port, stored.outer_port or port, stored.nonce, has_public_host=bool(self._host))
+        forward = self._ipv4.refresh(request, ipv4)
         pinhole = Request(ipv6, port6, port6, stored.nonce) if ipv6 and port6 else None
         await concurrently((forward, self._ipv6.refresh(pinhole, ipv4) if pinhole else self._ipv6.remove()))
         if self._ipv4.outcome is Outcome.OPEN and (lease := self._ipv4.lease):
             await self._store(_Stored(stored.nonce, lease.port))
+            if not lease.host:
+                return Outcome.INNER_ONLY, addresses
             return Outcome.OPEN, [_url(lease.host, lease.port), *addresses]
         return Outcome.IPV6_ONLY if self._ipv6.outcome is Outcome.OPEN else self._ipv4.outcome, addresses
 
