@@ -29,6 +29,7 @@ from capsa.api.results import (
     offline_of,
 )
 from capsa.api.schedule.status import kept_folders, known_backups, watched_folders
+from capsa.api.web.endpoint import saved_address
 from capsa.client.catalog.current import ask_heads
 from capsa.core.control.status import BucketLine, CareReply
 from capsa.core.health.files import Safety
@@ -143,6 +144,10 @@ class Status(Struct, frozen=True):
     paused_until: datetime | None = None
     bucket: BucketUsage | None = None
     """None if the store is on this computer's disk."""
+    s3: str | None = None
+    """The URL at which the running node answers S3 requests; None if it does not."""
+    dav: str | None = None
+    """The URL at which the running node answers WebDAV requests; None if it does not."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -175,6 +180,7 @@ async def _ask_status(connection: HomeConnection, found: Assessment) -> Status:
 def status_of(assessment: Assessment, home: Home, now: float, version: str = "") -> Status:
     """Return a verdict and the node's reply as programs see them."""
     verdict, reply = assessment.verdict, assessment.facts.status
+    s3, dav = ((reply.serving and saved_address(home.root, name)) or None for name in ("s3", "dav"))
     return Status(
         node=format_id(home.node),
         owner=format_id(home.owner),
@@ -215,6 +221,8 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         drilled=assessment.drilled,
         bin_days=reply.bin_days or None,
         shortest_bin_days=reply.shortest_bin or None,
+        s3=s3,
+        dav=dav,
     )
 
 

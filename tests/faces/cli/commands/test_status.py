@@ -8,6 +8,7 @@ from typing import cast
 import pytest
 from msgspec.structs import replace
 
+from capsa import create_home
 from capsa.api.health.status import StatusReport, status_of
 from capsa.api.health.verdict import Assessment
 from capsa.api.home.folder import Home
@@ -23,8 +24,9 @@ from capsa.core.members.named_nodes import AwayLine, NamedNode
 from capsa.core.text.times import moment
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines
+from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.cli.drawing.cells import cells
-from tests.faces.cli.inprocess import Capsa
+from tests.faces.cli.inprocess import Capsa, run_well
 
 NODE = bytes(range(32))
 ANN = PeerLine(NODE, NODE, "Ann", "", "alive", (), 0, 0, 0.0)
@@ -185,3 +187,22 @@ def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path:
 def test_copies_are_not_called_complete_without_the_store():
     lines = lines_of(replace(FINE, failure=f"The home's store {MISPLACED}."), CARED, OPEN, 200)
     assert "  copies     not known until the node is restarted" in lines
+
+
+@pytest.mark.full
+def test_the_addresses_of_s3_and_webdav_are_shown_while_the_node_runs(tmp_path: Path) -> None:
+    create_home(home := tmp_path / "ann", name="Ann", copies=0)
+    with NodeProcess.started(home, "--listen", "none", "--http", "off", "--s3", "0", "--dav", "0") as node:
+        shown = run_well(home, "status").last
+        assert shown["s3"] == node.s3 != shown["dav"] == (home / "dav.address").read_text()
+    stopped = run_well(home, "status").last
+    assert (stopped["s3"], stopped["dav"]) == (None, None)
+
+
+def test_the_addresses_of_s3_and_webdav_have_a_line_each(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "home").mkdir()
+    (tmp_path / "home" / "s3.address").write_text("http://127.0.0.1:4750")
+    (tmp_path / "home" / "dav.address").write_text("https://0.0.0.0:4751")
+    addresses = ["  S3         http://127.0.0.1:4750", "  WebDAV     https://0.0.0.0:4751"]
+    assert lines_of(FINE, CARED, LOCKED, 80) == [*STATUS.splitlines(), *addresses]
