@@ -21,9 +21,6 @@ def main() -> int:
     words = sys.argv[1:]
     if words[:1] == ["-P"]:
         del words[0]
-        if words and words[0].endswith(".py"):  # a file of capsa, which is packed as a module
-            file = os.path.relpath(words[0], vars(sys)["_MEIPASS"])
-            words[:1] = ["-m", file.removesuffix(".py").replace(os.sep, ".")]
     if words[:1] == ["-m"] and len(words) > 1:
         sys.argv[1:] = words[2:]
         runpy.run_module(words[1], run_name="__main__", alter_sys=True)

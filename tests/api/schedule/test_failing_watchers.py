@@ -7,6 +7,7 @@ import json
 import time
 from contextlib import asynccontextmanager
 from itertools import pairwise
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -19,7 +20,7 @@ from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.status import kept_folders, kept_histories
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.schedule import DAY, Run
+from capsa.core.schedule import DAY, FolderRule, Run
 from capsa.testing.world.loop import run
 from tests.api.schedule.test_scheduler import HOUR, AtOnce, Folders, Wall
 
@@ -140,7 +141,9 @@ def test_a_command_looks_within_the_hour_and_says_why(processes, behave, reason)
             runs.append(loop.time())
             return False
 
-        async with running(follow(["/photos"], [], put, pytest.fail, lambda *said: told.append(said))):
+        async with running(
+            follow([FolderRule("/photos", "")], Path("/ann"), put, pytest.fail, lambda *said: told.append(said))
+        ):
             await asyncio.sleep(3 * HOUR)
         assert longest_gap(runs[0], runs, loop.time()) < HOUR
         assert told[0][0] == "/photos"

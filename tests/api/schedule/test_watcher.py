@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import aclosing, closing
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -16,7 +16,10 @@ from types import SimpleNamespace
 import pytest
 
 from capsa.api.schedule import watcher
+from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.watcher import ALIVE, BEGAN, CHANGED, inotify_reports, library_reports, watch_folder
+from capsa.client.scan.mounts import CACHE_TAG
+from capsa.core.schedule import FolderRule
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has inotify")
 ODD = os.fsdecode(b"caf\xe9")
@@ -47,7 +50,7 @@ def test_the_library_is_begun_anew_and_what_the_node_writes_is_no_change_whateve
     disk, link = tmp_path / "disk", tmp_path / "link"
     disk.mkdir()
     link.symlink_to(disk)
-    reports = watch_folder(library_reports, str(link), [f"{link}/home"], 0)
+    reports = watch_folder(library_reports, FolderRule(str(link), ""), link / "home", 0)
     once = [(BEGAN, ""), (ALIVE, ""), (CHANGED, ""), (ALIVE, "watching it failed (no more events)")]
     assert list(islice(reports, 8)) == once * 2
 
@@ -60,10 +63,17 @@ def top(tmp_path):
 
 
 @pytest.fixture
-def has_changed(top, monkeypatch):
+def rule(top):
+    (top.parent / "excludes").write_text("listed\n")
+    options = {"exclude_file": (str(top.parent / "excludes"),), "exclude_if_present": (".nobackup",), "caches": False}
+    return FolderRule(str(top), "top", exclude=("given*", "!given-back"), **options)
+
+
+@pytest.fixture
+def has_changed(top, rule, monkeypatch):
     """Watch `top`; the function returns whether a change was reported since its last call."""
     monkeypatch.setattr(watcher, "_REST_FACTOR", 0)
-    with closing(watch_folder(inotify_reports, str(top), [str(top / "home")], 0)) as reports:
+    with closing(watch_folder(inotify_reports, rule, top / "home", 0)) as reports:
         assert next(reports) == (BEGAN, "")
 
         def ask():
@@ -156,6 +166,41 @@ def test_what_is_not_stored_is_not_watched(top, has_changed):
     assert not has_changed()
 
 
+@pytest.mark.parametrize(("name", "is_watched"), [("given", False), ("listed", False), ("given-back", True)])
+@linux
+def test_an_excluded_folder_is_not_watched(top, has_changed, name, is_watched):
+    (top / "a" / name / "deep").mkdir(parents=True)
+    assert has_changed()
+    (top / "a" / name / "file").touch()
+    (top / "a" / name / "deep" / "file").touch()
+    assert has_changed() == is_watched
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [(".capsaignore", "/a/b/"), ("a/.nobackup", ""), ("a/CACHEDIR.TAG", CACHE_TAG[13:]), ("../excludes", "top/a/b")],
+)
+@linux
+def test_the_watches_follow_the_files_that_exclude_a_folder(top, has_changed, path, text):
+    (top / path).write_text(text)
+    assert has_changed()
+    (top / "a" / "b" / "file").touch()
+    assert not has_changed()
+    (top / path).unlink()
+    (top.parent / "excludes").touch()
+    assert has_changed()
+    (top / "a" / "b" / "file").touch()
+    assert has_changed()
+
+
+@pytest.mark.gate
+@linux
+async def test_the_process_gets_the_rules_of_a_folder_with_any_name(top):
+    rule = FolderRule(str(odd_name(top)), "", exclude_file=(str(top / "missing"),))
+    async with aclosing(notice_changes([rule], top / "home")) as notices:
+        assert (await anext(notices)).slower.startswith("watching it failed (The exclude file ")
+
+
 @linux
 def test_a_network_disk_is_named(top, tmp_path):
     device, mounts = top.stat().st_dev, tmp_path / "mounts"
@@ -163,7 +208,9 @@ def test_a_network_disk_is_named(top, tmp_path):
         "30 1 999:1 / /other rw - cifs //nas/other rw\n"
         f"31 1 {os.major(device)}:{os.minor(device)} / /my\\040nas rw shared:1 - nfs4 nas:/ rw\n"
     )
-    with closing(watch_folder(partial(inotify_reports, mounts=mounts), str(top), [], 0)) as reports:
+    with closing(
+        watch_folder(partial(inotify_reports, mounts=mounts), FolderRule(str(top), ""), top / "home", 0)
+    ) as reports:
         assert next(reports) == (BEGAN, "nfs4 does not report changes that other computers make")
 
 
@@ -173,7 +220,7 @@ from itertools import islice
 from pathlib import Path
 from capsa.api.schedule import watcher
 watcher._REST_FACTOR = 0
-reports = watcher.watch_folder(watcher.inotify_reports, ".", [], 0)
+reports = watcher.watch_folder(watcher.inotify_reports, watcher.FolderRule(".", ""), Path("none"), 0)
 def tell():
     print(json.dumps(sorted({what if what != "alive" else why for what, why in islice(reports, 8)} - {""})))
 """
@@ -229,3 +276,24 @@ subprocess.run(["umount", "a"], check=True); tell()
 Path("a/b/file").touch(); tell()
 """
     assert told_in_namespace(top, script, "--map-root-user", "--mount") == [[BEGAN], *[[CHANGED]] * 4]
+
+
+@pytest.mark.big
+@pytest.mark.parametrize(
+    "setting",
+    [
+        'reports = watcher.watch_folder(watcher.inotify_reports, watcher.FolderRule(".", "", one_file_system=True), '
+        'Path("none"), 0)',
+        'import capsa.client.scan.mounts as mounts; mounts.OWN_KIND = "tmpfs"',
+    ],
+    ids=["another file system", "a mount of capsa"],
+)
+@linux
+def test_a_file_system_that_a_backup_skips_is_not_watched(top, setting):
+    script = f"""
+{setting}
+tell()
+subprocess.run(["mount", "-t", "tmpfs", "none", "a"], check=True); tell()
+Path("a/file").touch(); tell()
+"""
+    assert told_in_namespace(top, script, "--map-root-user", "--mount") == [[BEGAN], [CHANGED], []]

@@ -13,13 +13,12 @@ from pathlib import Path
 from subprocess import DEVNULL
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, to_builtins
 
 from capsa.api.processes import end_process, start_python
-from capsa.core.schedule import Pace
+from capsa.core.schedule import FolderRule, Pace
 from capsa.errors import CapsaError
 
-_WATCHER: Final = Path(__file__).with_name("watcher.py")
 _SILENCE_S: Final = 300.0
 """The watcher reports on each folder every minute: after this time, it hangs."""
 _RETRY_S: Final = (2.0, 900.0)
@@ -37,18 +36,19 @@ class Notice(Struct, frozen=True):
     anew: bool = False
 
 
-async def notice_changes(folders: Sequence[str], ignored: Sequence[str]) -> AsyncGenerator[Notice, None]:
+async def notice_changes(rules: Sequence[FolderRule], root: Path) -> AsyncGenerator[Notice, None]:
     """Yield a notice when a folder begins to be watched, changes, or cannot be watched; it never ends or fails.
 
-    Changes below the `ignored` folders do not count. Others can be missed: look at the folders now and then.
+    Changes in the data directory `root` do not count; on Linux, neither do those in other folders that a backup by
+    these `rules` skips. Changes can be missed: look at the folders now and then.
     """
     loop, pause_s = asyncio.get_running_loop(), _RETRY_S[0]
-    order = json.dumps({"folders": list(folders), "ignored": list(ignored)}).encode()
+    order = json.dumps({"rules": to_builtins(rules), "root": str(root)}).encode()
     slower: dict[int, str] = {}
     while True:
         began, why = loop.time(), "the process that watches it ended"
         try:
-            async with aclosing(_reports(order, len(folders))) as reports:
+            async with aclosing(_reports(order, len(rules))) as reports:
                 async for place, what, reason in reports:
                     if what != "alive" or reason != slower.get(place):
                         slower[place] = reason
@@ -59,7 +59,7 @@ async def notice_changes(folders: Sequence[str], ignored: Sequence[str]) -> Asyn
             why = f"it cannot be watched ({error.message.rstrip('.')})"
         except (OSError, TypeError, ValueError):
             why = "the process that watches it failed"
-        for place in range(len(folders)):
+        for place in range(len(rules)):
             if slower.get(place) != why:
                 slower[place] = why
                 yield Notice(place, why)
@@ -71,8 +71,7 @@ async def notice_changes(folders: Sequence[str], ignored: Sequence[str]) -> Asyn
 async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, str], None]:
     """Start a watcher, and yield its reports until it ends; `TimeoutError` if it hangs."""
     loop = asyncio.get_running_loop()
-    # By its path, so that it loads nothing of capsa: it stays as long as the node.
-    process = await start_python(order, str(_WATCHER), stderr=DEVNULL)
+    process = await start_python(order, "-m", "capsa.api.schedule.watcher", stderr=DEVNULL)
     assert process.stdout is not None
     heard = dict.fromkeys(range(count), loop.time())
     try:
@@ -93,13 +92,13 @@ async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, s
 
 
 async def follow(
-    folders: Sequence[str],
-    ignored: Sequence[str],
+    rules: Sequence[FolderRule],
+    root: Path,
     put: Callable[[float], Awaitable[bool]],
     fail: Callable[[CapsaError], None],
     slow: Callable[[str, str], None],
 ) -> None:
-    """Call `put` whenever something may be new, until cancelled; changes below the `ignored` folders do not count.
+    """Call `put` whenever something may be new, until cancelled; `rules` and `root` are as for `notice_changes`.
 
     It is given for how many seconds a file must not have changed to be read, and returns whether it left some out. What
     it raises is told to `fail`, and it is called again later. `slow` is called with a folder and the reason when its
@@ -110,13 +109,13 @@ async def follow(
     async def notice() -> None:
         nonlocal pace
         slower: dict[int, str] = {}
-        async with aclosing(notice_changes(folders, ignored)) as notices:
+        async with aclosing(notice_changes(rules, root)) as notices:
             async for one in notices:
                 pace = pace.returned(loop.time()) if one.anew else pace.changed(loop.time())
                 changed.set()
                 if one.slower != slower.get(one.place, ""):
                     slower[one.place] = one.slower
-                    slow(folders[one.place], one.slower)
+                    slow(rules[one.place].folder, one.slower)
 
     async with asyncio.TaskGroup() as group:
         group.create_task(notice())

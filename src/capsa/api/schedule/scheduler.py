@@ -200,7 +200,7 @@ class Scheduler:
                 _log.exception("what became of the folders cannot be recorded")
 
     async def _notice(self, rules: Sequence[FolderRule]) -> None:
-        async with aclosing(notice_changes([rule.folder for rule in rules], [str(self._root)])) as notices:
+        async with aclosing(notice_changes(rules, self._root)) as notices:
             async for one in notices:
                 rule, now = rules[one.place], asyncio.get_running_loop().time()
                 pace = self._paces[rule.key]

@@ -1,4 +1,4 @@
-"""A program: report on stdout which folders change, until stdin ends. It uses nothing of capsa.
+"""A program: report on stdout which folders change, until stdin ends.
 
 It is a process of its own because a disk that hangs blocks it. Each line is JSON: the place of a folder, what happened
 (`began`, `changed` or `alive`), and why changes may go unnoticed there, if they may. Empty lines show that it runs.
@@ -21,10 +21,21 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final, TypeAlias
 
+import msgspec
+
+from capsa.api.backup.sources import sources_of
+from capsa.api.home.places import local
+from capsa.client.files.disk_paths import status_of
+from capsa.client.files.mount_table import MOUNTS
+from capsa.client.scan.exclusions import IGNORE_FILE
+from capsa.client.scan.jobs import Stored
+from capsa.client.scan.walk import walk
+from capsa.core.schedule import FolderRule
+
 Report: TypeAlias = tuple[str, str]
 """What happened, and why changes may go unnoticed."""
-Source: TypeAlias = Callable[[str, Collection[str], float], Generator[Report, None, None]]
-"""Reports on a folder without the ignored ones below it, at least every so many seconds."""
+Source: TypeAlias = Callable[[FolderRule, Path, float], Generator[Report, None, None]]
+"""Reports on the folder of a backup, without the data directory, at least every so many seconds."""
 
 BEGAN: Final = "began"
 CHANGED: Final = "changed"
@@ -50,8 +61,6 @@ _EXCL_UNLINK: Final = 0x4000000
 _ISDIR: Final = 0x40000000
 _EVENT: Final = struct.Struct("iIII")
 
-_MOUNTS: Final = Path("/proc/self/mountinfo")
-_KERNEL: Final = ("/proc", "/sys", "/dev")
 _REMOTE: Final = frozenset(
     {"9p", "afs", "ceph", "cifs", "nfs", "nfs4", "smb3", "vboxsf", "virtiofs"}
     | {"fuse.glusterfs", "fuse.gvfsd-fuse", "fuse.rclone", "fuse.s3fs", "fuse.sshfs"}
@@ -65,17 +74,17 @@ _LIMITS: Final = {
 
 
 def watch_folder(
-    source: Source, folder: str, ignored: Collection[str], tick_s: float = _TICK_S
+    source: Source, rule: FolderRule, root: Path, tick_s: float = _TICK_S
 ) -> Generator[Report, None, None]:
-    """Report on the folder that has this path, for ever: also on one that comes later, or takes its place."""
-    pause_s = tick_s
+    """Report on the folder of a backup, for ever: also on one that comes later, or takes its place."""
+    folder, pause_s = rule.folder, tick_s
     while True:
         began = time.monotonic()
         try:
             while (before := _identity(folder)) is None:  # a run says why it cannot be read
                 yield ALIVE, ""
                 time.sleep(tick_s)
-            with closing(source(os.path.realpath(folder), list(map(os.path.realpath, ignored)), tick_s)) as reports:
+            with closing(source(rule, root, tick_s)) as reports:
                 for report in reports:
                     yield report
                     if _identity(folder) != before:
@@ -108,6 +117,8 @@ class _Inotify:
     """
 
     def __init__(self) -> None:
+        self._decisive: set[bytes] = set()
+        """The names of the files that decide which folders a backup enters."""
         self._libc = ctypes.CDLL(None, use_errno=True)
         self.descriptor = _checked(self._libc.inotify_init1(os.O_CLOEXEC | os.O_NONBLOCK))
         self.watches: set[int] = set()
@@ -116,33 +127,35 @@ class _Inotify:
     def close(self) -> None:
         os.close(self.descriptor)
 
-    def walk(self, top: str, ignored: Collection[str]) -> Iterator[None]:
-        """Watch the folders that are in the tree now, and no others; yields after each. `OSError` at a limit."""
+    def walk(self, rule: FolderRule, root: Path) -> Iterator[None]:
+        """Watch the folders that a backup would enter now, and no others; yields as it goes.
+
+        Raises `OSError` at a limit, and `CapsaError` if the backup could not begin.
+        """
         before, self.watches, self.devices = self.watches, set(), set()
-        waiting = [top]
-        while waiting:
-            try:
-                waiting += (path for path in self._enter(waiting.pop()) if path not in ignored)
-            except OSError as error:  # a run names what it cannot read, and nothing of that is to be stored
-                if error.errno in _LIMITS or not self.watches:
-                    raise
+        sources, top = sources_of(root, rule), os.path.realpath(rule.folder)
+        rules, borders = sources.exclusions.of(rule.folder), sources.borders_of(Path(top))
+        self._decisive = {os.fsencode(tag.partition(":")[0]) for tag in (IGNORE_FILE, *borders.tags)}
+        for found in walk(top, "", rules, borders=borders, on_enter=self._watch, only_folders=True):
+            cause = found.error.__cause__ if isinstance(found, Stored) and found.error else None
+            if isinstance(cause, OSError) and cause.errno in _LIMITS:
+                raise cause
             yield
         for watch in before - self.watches:
             self._libc.inotify_rm_watch(self.descriptor, watch)
 
-    def _enter(self, path: str) -> list[str]:
-        """Watch a folder, and then list those in it, so that none can appear unseen."""
+    def _watch(self, path: str) -> None:
+        """Watch a folder before it is listed, so that no folder can appear in it unseen."""
         mask = _EVENTS | _ONLYDIR | _DONT_FOLLOW | _EXCL_UNLINK
-        watch = _checked(self._libc.inotify_add_watch(self.descriptor, os.fsencode(path), mask))
-        if watch in self.watches:  # mounted twice
-            return []
-        self.watches.add(watch)
-        self.devices.add(os.lstat(path).st_dev)
-        with os.scandir(path) as entries:
-            return [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
+        try:
+            self.watches.add(_checked(self._libc.inotify_add_watch(self.descriptor, os.fsencode(path), mask)))
+            self.devices.add(os.lstat(path).st_dev)
+        except OSError as error:  # a run names what it cannot read, and nothing of that is to be stored
+            if error.errno in _LIMITS or not self.watches:
+                raise
 
     def read(self) -> int:
-        """Return the kinds of the events that wait, as one mask."""
+        """Return the kinds of the events that wait, as one mask. That of a decisive file counts as a folder's."""
         try:
             events = os.read(self.descriptor, 1 << 20)
         except BlockingIOError:
@@ -150,7 +163,8 @@ class _Inotify:
         kinds = at = 0
         while at < len(events):
             _, mask, _, size = _EVENT.unpack_from(events, at)
-            kinds, at = kinds | mask, at + _EVENT.size + size
+            at += _EVENT.size + size
+            kinds |= mask | _ISDIR * (events[at - size : at].rstrip(b"\0") in self._decisive)
         return kinds & ~_IGNORED
 
 
@@ -161,18 +175,18 @@ def _checked(result: int) -> int:
 
 
 def inotify_reports(
-    folder: str, ignored: Collection[str], tick_s: float, mounts: Path = _MOUNTS
+    rule: FolderRule, root: Path, tick_s: float, mounts: Path = MOUNTS
 ) -> Generator[Report, None, None]:
     """Report on a folder on Linux. At a limit, it frees its watches for other folders and programs, and raises."""
     with closing(_Inotify()) as inotify, (mounts if mounts.exists() else Path(os.devnull)).open("rb", 0) as table:
         waiter = select.poll()
         waiter.register(inotify.descriptor, select.POLLIN)
         waiter.register(table, select.POLLPRI)
-        is_stale, rest_until, slower = True, 0.0, ""
+        is_stale, rest_until, slower, stamps = True, 0.0, "", _exclude_file_stamps(rule)
         while True:
             if is_stale and (began := time.monotonic()) >= rest_until:
                 before, told = inotify.watches, began
-                for _ in inotify.walk(folder, {*ignored, *_KERNEL}):
+                for _ in inotify.walk(rule, root):
                     if time.monotonic() - told > ALIVE_S:
                         told = time.monotonic()
                         yield ALIVE, slower
@@ -184,10 +198,17 @@ def inotify_reports(
             wait_s = min(tick_s, max(0.0, rest_until - time.monotonic())) if is_stale else tick_s
             ready = dict(waiter.poll(1000 * wait_s))
             kinds = inotify.read()
-            is_stale = is_stale or table.fileno() in ready or bool(kinds & (_ISDIR | _SELF | _UNMOUNT | _Q_OVERFLOW))
+            former, stamps = stamps, _exclude_file_stamps(rule)
+            is_stale |= table.fileno() in ready or stamps != former
+            is_stale |= bool(kinds & (_ISDIR | _SELF | _UNMOUNT | _Q_OVERFLOW))
             yield CHANGED if kinds else ALIVE, slower
             if ready:
                 time.sleep(tick_s / 10)  # the kernel merges the events of a file that is being written
+
+
+def _exclude_file_stamps(rule: FolderRule) -> list[tuple[int, int] | None]:
+    """Return values that change with a backup's exclude files, which may be outside the watched folder."""
+    return [found and (found.st_ctime_ns, found.st_size) for found in map(status_of, map(local, rule.exclude_file))]
 
 
 def _tell_remote(mounts: str, devices: Collection[int]) -> str:
@@ -200,9 +221,9 @@ def _tell_remote(mounts: str, devices: Collection[int]) -> str:
     return ""
 
 
-def library_reports(folder: str, ignored: Collection[str], tick_s: float) -> Generator[Report, None, None]:
+def library_reports(rule: FolderRule, root: Path, tick_s: float) -> Generator[Report, None, None]:
     """Report on a folder on other systems, such as macOS, which watches a tree as a whole."""
-    below, tick_ms = tuple(path + os.sep for path in ignored), int(1000 * tick_s)
+    folder, below, tick_ms = os.path.realpath(rule.folder), os.path.realpath(root) + os.sep, int(1000 * tick_s)
     make_events = import_module("watchfiles._rust_notify").RustNotify  # `watchfiles.watch` does not say when it begins
     with make_events([folder], False, False, 0, True, False) as events:
         yield BEGAN, ""
@@ -212,12 +233,10 @@ def library_reports(folder: str, ignored: Collection[str], tick_s: float) -> Gen
             yield CHANGED if has_changed else ALIVE, ""
 
 
-def _write_reports(place: int, folder: str, ignored: Collection[str]) -> None:
+def _write_reports(place: int, rule: FolderRule, root: Path) -> None:
     told, last = 0.0, None
     with suppress(BrokenPipeError):
-        for what, slower in watch_folder(
-            inotify_reports if sys.platform == "linux" else library_reports, folder, ignored
-        ):
+        for what, slower in watch_folder(inotify_reports if sys.platform == "linux" else library_reports, rule, root):
             if what != ALIVE or slower != last or time.monotonic() - told >= ALIVE_S:
                 told, last = time.monotonic(), slower
                 os.write(1, f"{json.dumps([place, what, slower[:_REASON_MAX]])}\n".encode())  # several threads write
@@ -226,8 +245,8 @@ def _write_reports(place: int, folder: str, ignored: Collection[str]) -> None:
 def main() -> None:
     """Read the folders from stdin, and watch each."""
     order = json.loads(sys.stdin.readline())
-    for place, folder in enumerate(order["folders"]):
-        threading.Thread(target=_write_reports, args=(place, folder, order["ignored"]), daemon=True).start()
+    for place, rule in enumerate(msgspec.convert(order["rules"], list[FolderRule])):
+        threading.Thread(target=_write_reports, args=(place, rule, Path(order["root"])), daemon=True).start()
     while not select.select([0], [], [], ALIVE_S)[0]:
         os.write(1, b"\n")
 

@@ -130,6 +130,7 @@ def walk(
     listed: ListedFolders | None = None,
     on_enter: Callable[[str], None] = lambda path: None,
     select: Select = select_all,
+    only_folders: bool = False,
 ) -> Iterator[Found]:
     """Yield everything in a folder, under keys that begin with `prefix` (empty: with nothing), folder by folder.
 
@@ -138,10 +139,10 @@ def walk(
     only excluded or skipped files is stored as an empty one. A `.capsaignore` that cannot be read is reported, and
     nothing of its folder is stored, since that may include what should be excluded. Folders outside the `borders` are
     skipped. Holds one listing for each level of the tree. `on_enter` gets the path of each folder before it is listed.
-    All folders are entered, whatever is selected.
+    All folders are entered, whatever is selected. With `only_folders`, other entries are not examined or yielded.
     """
     start = len(prefix) + 1 if prefix else 0
-    return _Walk(borders, Mounts(folder), start, listed, on_enter, select).run(folder, prefix, rules)
+    return _Walk(borders, Mounts(folder), start, listed, on_enter, select, only_folders).run(folder, prefix, rules)
 
 
 class _Walk:
@@ -153,6 +154,7 @@ class _Walk:
         listed: ListedFolders | None,
         on_enter: Callable[[str], None],
         select: Select,
+        only_folders: bool,
     ) -> None:
         """Begin a walk; `start` is where in a key the path within the tree begins."""
         self._borders = borders
@@ -161,6 +163,7 @@ class _Walk:
         self._known = listed
         self._on_enter = on_enter
         self._select = select
+        self._only_folders = only_folders
         self._attributes = AttributeReader()
         self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
 
@@ -225,6 +228,8 @@ class _Walk:
             if not follow and (tag := find_tag(here.path, entries, self._borders.tags)):
                 reported.append(Skipped(here.key, tag.reason))
                 entries, here.rules = {tag.name: entries[tag.name]}, NO_RULES
+            if self._only_folders:
+                entries = {name: entry for name, entry in entries.items() if entry.is_dir(follow_symlinks=False)}
             if here.rules.has_patterns:
                 entries = {name: entry for name, entry in entries.items() if not self._is_excluded(here, entry)}
             return status, self._statuses(here, entries, reported)

@@ -28,7 +28,7 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.members.statements import COPIES_MAX
-from capsa.core.schedule import describe_slower
+from capsa.core.schedule import FolderRule, describe_slower
 from capsa.core.text.quantities import means_minutes, parse_retention
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.drawing.progress import Progress
@@ -277,11 +277,15 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
             screen.flush()
         return bool(settled.busy)
 
+    rules = [
+        FolderRule(path, "", exclude=tuple(sources.exclusions.as_meant(path)), one_file_system=sources.one_file_system)
+        for path in sources.paths
+    ]
     with suppress(asyncio.CancelledError):
         async with at_home(options, keys=True, members=True) as connection:
             # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
             lent = are_lent(connection.home, options.passphrase_file) and await ask_how_long(connection.link) > 0
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
             with announce_watch(connection.home.root, sources.paths) as note:
-                await follow(sources.paths, [str(connection.home.root)], put, fail, slow)
+                await follow(rules, connection.home.root, put, fail, slow)
     return Exit.DONE
