@@ -52,6 +52,10 @@ class AccessKey:
         if 0 < self.expires <= now:
             raise DeniedError(f"The key {self.name} expired at {rfc3339(self.expires)}.", "Make a new one.")
 
+    def may_write(self, now: float) -> bool:
+        """Whether it has a right other than to read, and has not expired."""
+        return bool(self.rights - {Right.READ}) and not 0 < self.expires <= now
+
     def need(self, *rights: Right) -> None:
         """Raise `DeniedError` unless it has all these rights."""
         for right in rights:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Final, Literal
@@ -11,6 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.backup.mass_changes import read_watch
+from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash
 from capsa.api.backup.settled import check_folder
 from capsa.api.desktop.local_folders import typed_folder, usual_folders
@@ -141,12 +143,14 @@ async def add_backup(connection: HomeConnection, folder: str) -> str:
 
 
 async def _free_key(connection: HomeConnection, path: Path, taken: set[str]) -> str:
-    """Return the folder's name; with that of this computer, and then a number, if it is another folder's key."""
+    """Return the folder's name; with that of this computer, and then a number, if a folder or a program has it."""
     name = part_of(path.name)
     computer = part_of((await connection.roster()).device_name(connection.home.node).replace(SEPARATOR, "-"))
     for key in (name, f"{name} ({computer or 1})", *(f"{name} ({number})" for number in range(2, _NAMES_TRIED))):
         if key not in taken and not await find_clash(connection, str(path), check_new_key(key)):
-            return key
+            with suppress(RefusedError):
+                await check_backup_folder(connection, key)
+                return key
     raise RefusedError(f"Too many stored folders are called {name}.", "Rename this one.")
 
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from capsa.api.backup.history_import import import_folder
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash, taken
 from capsa.api.backup.run import back_up
 from capsa.api.backup.settled import check_folder
@@ -114,9 +115,9 @@ async def backup(
 ) -> BackupSummary:
     """Back up a folder now, under a key, by default its name; and have the node do so from now on, if asked.
 
-    Raises `RefusedError` if the key is another folder's or this one has become empty, and `LockedError` if the node
-    would find the keys locked. A file that fails does not stop the rest. `on_busy` is told if another run of the folder
-    is waited for.
+    Raises `RefusedError` if the key is another folder's, a new backup overlaps a program's folder, or this folder has
+    become empty, and `LockedError` if the node would find the keys locked. A file that fails does not stop the rest.
+    `on_busy` is told if another run of the folder is waited for.
     """
     check_keywords(options, BackupArguments.__annotations__)
     _check_conflicts(options)
@@ -136,6 +137,7 @@ async def backup(
         await check_first_run(connection, kept)
     if (kept is None or is_moved) and not options.get("adopt"):
         await _check_key_is_free(connection, rule, kept)
+    overlaps = await check_backup_folder(connection, key)
     if is_scheduled and not dry_run:
         await save_schedule(connection, rule, is_new=kept is None)
     elif kept and (is_moved or not kept.movable) and not dry_run:
@@ -150,6 +152,7 @@ async def backup(
     if is_taken(root, lock_of(key)) and not dry_run:
         on_busy(key)
     done = await back_up(connection, replace(order, rule=rule))
+    done.warnings += tuple(overlaps)
     if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if order.meant and not dry_run:

@@ -16,6 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import doubt_about, local, without_links
@@ -258,6 +259,7 @@ async def resume_backup(
         notes.append(
             f"{backup.shown.computer} ran commands around it: give --before and --after to 'capsa backup' again."
         )
+    notes += [one.message for one in find_overlaps(connection, [key])]
     is_locked = not await can_open_unattended(connection)
     return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes), locked=is_locked)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime
 
@@ -9,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.settings import settings_or_defaults
 from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import grade_snapshots
@@ -92,6 +94,17 @@ async def find_unreadable(connection: HomeConnection) -> list[StoredSnapshot]:
     """Return the other snapshots, but for those of other computers that are out of reach: these are gaps."""
     unreadable = [one for one in await _read_all(connection) if isinstance(one, UnreadableSnapshot)]
     return [one for one in unreadable if one.lost or one.device == connection.home.node]
+
+
+async def find_backed_up(connection: HomeConnection) -> frozenset[str]:
+    """Return the folders that have a schedule on this computer and, if the keys are unlocked, a backup's snapshot."""
+    scheduled = frozenset(rule.key for rule in settings_or_defaults(connection.home.root).keep or ())
+    return scheduled | backed_up_by(await _read_all(connection)) if connection.opened else scheduled
+
+
+def backed_up_by(snapshots: Iterable[StoredSnapshot]) -> frozenset[str]:
+    """Return the folders of those snapshots that a backup has made, on any computer."""
+    return frozenset(one.prefix for one in snapshots if one.run and one.run.owns)
 
 
 async def _read_all(connection: HomeConnection) -> list[StoredSnapshot]:

@@ -5,5 +5,5 @@ A `door` gives each request a view, within what the program's key (`access_keys`
 delete markers; `top_folders` are their buckets, and `uploads` take them in parts. The `drive` has them in
 folders that programs make, by way of the `tree`, on which a mount stands, too.
 
-May use, of the packages beside it: `files`, `home`, `keystore`, `snapshots`.
+May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `snapshots`.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import math
 import os
@@ -12,18 +13,19 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.backup.overlaps import check_new_access_key
+from capsa.api.home.access_file import FILE, read_access_keys
+from capsa.api.home.connection import HomeConnection
 from capsa.core.access import AccessKey, Right, is_reserved
 from capsa.core.files.names import typed_new_key
 from capsa.core.ids import to_base32
 from capsa.core.members.statements import check_name
 from capsa.core.text.quantities import parse_duration, parse_retention
-from capsa.errors import HomeError, NotFoundError, RefusedError, UsageError, from_os_error
+from capsa.errors import NotFoundError, RefusedError, UsageError, from_os_error
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file
 
-FILE: Final = "access.json"
 KEYS_MAX: Final = 1000
-_FILE_SIZE_MAX: Final = 8 * 1024 * 1024
 _ID_SIZE: Final = 9
 _SECRET_SIZE: Final = 25
 """Bytes: as text they have the 40 characters of a secret at AWS, and an id has its 20."""
@@ -82,16 +84,19 @@ class AccessKeys:
         try:
             found = os.stat(self._name)  # noqa: PTH116 - for each request
             if (stamp := (found.st_ino, found.st_ctime_ns, found.st_size)) != self._stamp:
-                with self._path.open("rb") as file:
-                    keys = msgspec.json.decode(file.read(_FILE_SIZE_MAX), type=list[AccessKey])
-                self._keys, self._stamp = {key.id: key for key in keys}, stamp
+                self._keys, self._stamp = {key.id: key for key in read_access_keys(self._path.parent)}, stamp
         except FileNotFoundError:
             return {}
         except OSError as error:
             raise from_os_error(error, f"{self._path} cannot be read") from None
-        except ValueError:
-            raise HomeError(f"{self._path} is damaged.", "Remove it, and make the keys for programs again.") from None
         return self._keys
+
+
+async def add_access_key(connection: HomeConnection, key: AccessKey) -> list[str]:
+    """Save a new key, and return warnings about it; `RefusedError` if it overlaps a backup, or its name is taken."""
+    warnings = await check_new_access_key(connection, key)
+    await asyncio.to_thread(AccessKeys(connection.home.root).add, key)
+    return warnings
 
 
 def new_access_key(

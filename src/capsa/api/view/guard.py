@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import SETTINGS_FILE, settings_or_defaults
+from capsa.api.snapshots.listing import backed_up_by
 from capsa.api.view.access_keys import AccessKeys
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.listings.snapshots import FOLDER, read_snapshots
@@ -74,8 +75,7 @@ class BackedUpFolders:
             counts = [await contents.drive(count_entries(root, keys)) for root in contents.roots.values()]
             if counts != self._found[0] or not contents.is_plain:
                 snapshots = await read_snapshots(sight.connection.link, contents)
-                owned = frozenset(one.prefix for one in snapshots if one.run and one.run.owns)
-                self._found = counts if contents.is_plain else None, owned
+                self._found = counts if contents.is_plain else None, backed_up_by(snapshots)
             self._roots = roots if contents.is_plain else None
         return self._found[1] | self._in_settings()
 

@@ -13,6 +13,7 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.http.app import OPERATIONS
 from capsa.faces.http.logins import Logins
+from tests.api.household import fill
 from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.steady
@@ -99,3 +100,17 @@ def test_programs_keep_the_hints_that_the_page_does_without(site):
     assert "--merge" in site.call("POST", "/move", {"source": "one", "to": "two"}).json["hint"]
     assert site.local("POST", "/move", {"source": "one", "to": "two"}).json["hint"] == ""
     assert "--" not in site.local("GET", "/health").json["advice"]
+
+
+def test_keys_and_backups_that_overlap_are_refused_or_reported(tmp_path):
+    capsa.create_home(home := tmp_path / "ann", name="Ann", copies=0)
+    photos, key = fill(tmp_path / "photos", "sea.jpg"), {"name": "phone", "can": ["add"]}
+    with NodeProcess.started(home, "--listen", "none", "--http", "127.0.0.1:0") as node:
+        site = Site(home, str(node.http))
+        assert site.local("POST", "/settings/keys", key | {"name": "first", "folder": None}).json["warnings"] == []
+        [warning] = site.local("POST", "/local/backups", {"path": str(photos)}).json["warnings"]
+        assert warning == "The access key first is for all folders, but can only read the backup photos."
+        refused = site.local("POST", "/settings/keys", key | {"folder": "photos/phone"})
+        assert refused.status == 409 and b"overlaps the backup photos" in refused.body
+        [warning] = site.local("POST", "/settings/keys", key | {"folder": None}).json["warnings"]
+        assert "can only read the backup photos" in warning

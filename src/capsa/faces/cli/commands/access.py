@@ -8,9 +8,10 @@ from urllib.parse import quote
 
 from msgspec.structs import asdict
 
+from capsa.api.home.connection import connect_home
 from capsa.api.home.folder import Home
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.api.view.access_keys import AccessKeys, new_access_key
+from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.core.text.quantities import show_seconds
@@ -18,12 +19,14 @@ from capsa.core.text.times import rfc3339
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import add_common
 from capsa.faces.cli.output import Json, Screen
+from capsa.faces.cli.start import tell_of_silence
 from capsa.faces.http.server import S3, WEBDAV
 from capsa.faces.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
 
 EXPLANATION: Final = (
     "A key reaches one folder, or all, through S3 ('capsa up --s3'), WebDAV ('capsa up --dav') and the HTTP API's "
-    "routes for files. It holds on this computer alone. Folders that capsa backs up can only be read.\n\n"
+    "routes for files. It holds on this computer alone. Folders that capsa backs up can only be read, so a "
+    "key for writing to a folder that overlaps a backup is refused.\n\n"
     "Without the right to delete, a program destroys nothing: overwriting adds a version, and deleting only hides a "
     "file. 'capsa bin list' shows hidden files, and 'capsa rm -r --hidden' frees their space. It cannot rename "
     "either, which a drive in Finder or Explorer must.\n\n"
@@ -68,15 +71,18 @@ def _add_remove(parser: ArgumentParser) -> None:
     parser.add_argument("name", metavar="NAME", help="the name or the id of the key")
 
 
-def main(options: Namespace, screen: Screen) -> None:
+async def main(options: Namespace, screen: Screen) -> None:
     """Make, list or remove keys."""
     home = Home.open(home_root(options))
     keys, now = AccessKeys(home.root), SystemClock().now()
     if options.action == "add":
         rights, limits = parse_rights(options.can), {"expires": options.expires, "longest_lock": options.longest_lock}
         key = new_access_key(options.name, options.folder, rights, **limits, now=now, entropy=SystemEntropy())
-        keys.add(key)
+        async with connect_home(home.root, on_silent=tell_of_silence) as connection:
+            warnings = await add_access_key(connection, key)
         _show_new(home, key, screen)
+        for warning in warnings:
+            screen.warn(warning)
     elif options.action == "remove":
         key = keys.remove(options.name)
         screen.document(_as_json(key))

@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { chooseLocal } from "./chooser.js";
-import { ask, button, h, keepShowing, notifyProblem } from "./dom.js";
+import { ask, button, h, keepShowing, notify, notifyProblem } from "./dom.js";
 import { hashOf, pastHash } from "./filerow.js";
 import { icon as draw } from "./icons.js";
 import { allowUnattended } from "./passphrase.js";
@@ -79,5 +79,7 @@ function adding({ folders, offered, keeps, notifications }) {
 }
 
 async function add(path) {
-  if ((await call("GET", "/local/backups")).unattended || await allowUnattended()) await call("POST", "/local/backups", { path });
+  if (!(await call("GET", "/local/backups")).unattended && !await allowUnattended()) return;
+  const begun = await call("POST", "/local/backups", { path });
+  if (begun.warnings.length) notify(begun.warnings.join(" "), { seconds: 20 });
 }

@@ -20,6 +20,7 @@ export async function makeKey() {
   const shown = (name, label, value) => value && field(name, label, { value, readonly: true, onfocus: ({ target }) => target.select() });
   const dialog = openDialog(`The key ${made.name}`, h("p", {}, "Give these to the program. The secret is shown only now."),
     shown("id", "User name", made.id), shown("secret", "Secret", made.secret), shown("http", "Address for HTTP", `${location.origin}/api/v1/files`), shown("s3", "Address for S3", made.s3), shown("dav", "Address for WebDAV", made.dav),
+    ...made.warnings.map((text) => h("p", { class: "note" }, text)),
     !made.s3 && !made.dav && h("p", { class: "note" }, "S3 and WebDAV are off on this computer. The manual says how to switch them on."),
     h("footer", {}, button("Copy the secret", () => copyText(made.secret, dialog.querySelector("[name=secret]"))), button("Done", () => dialog.close(), { look: "primary" })));
 }

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.desktop.backups import LocalBackups, add_backup, back_up_soon, list_local_backups
 from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
 from capsa.core.text.advice import plain_message
@@ -24,6 +25,12 @@ class LocalPath(Struct, frozen=True):
     """A folder of this computer, from the root or from `~`."""
 
     path: str
+
+
+class BegunBackup(Folder, frozen=True):
+    """A folder that is backed up from now on; the `warnings` name the access keys that can only read it."""
+
+    warnings: tuple[str, ...]
 
 
 class Restoring(Struct, frozen=True):
@@ -61,9 +68,11 @@ async def get_local_backups(call: Call) -> LocalBackups:
 
 
 @routes.add("POST", _BACKUPS, status=201, local=True)
-async def begin_backup(call: Call, body: LocalPath) -> Folder:
+async def begin_backup(call: Call, body: LocalPath) -> BegunBackup:
     """Back up a folder from now on."""
-    return Folder(await add_backup(await call.connection(), body.path))
+    connection = await call.connection()
+    key = await add_backup(connection, body.path)
+    return BegunBackup(key, tuple(one.message for one in find_overlaps(connection, [key])))
 
 
 @routes.add("POST", f"{_BACKUPS}/run", status=202, local=True)

@@ -11,7 +11,7 @@ from msgspec.structs import asdict
 from capsa.api.desktop.passphrase import Place, allow_unattended, forbid_unattended, replace_passphrase
 from capsa.api.desktop.preferences import NewPreferences, Preferences, change_preferences, read_preferences
 from capsa.api.members.choices import CopyPolicy
-from capsa.api.view.access_keys import AccessKeys, new_access_key
+from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
 from capsa.api.web.endpoint import saved_address
 from capsa.core.access import KeyFacts, Right
 from capsa.errors import UsageError
@@ -62,6 +62,8 @@ class MadeKey(KeyFacts, frozen=True):
     secret: str
     s3: str | None
     dav: str | None
+    warnings: tuple[str, ...]
+    """Name the backed-up folders that the key can only read."""
 
     __repr__ = Confidential.__repr__
 
@@ -122,9 +124,9 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
         raise UsageError("A key needs a right: to read, to add or to remove files.")
     connection = await call.connection()  # a key may open what the passphrase protects
     key = new_access_key(body.name, body.folder, body.can, now=connection.clock.now(), entropy=connection.entropy)
-    await asyncio.to_thread(AccessKeys(call.root).add, key)
+    warnings = await add_access_key(connection, key)
     s3, dav = (saved_address(call.root, door) or None for door in ("s3", "dav"))
-    return MadeKey(**asdict(KeyFacts.of(key)), secret=key.secret, s3=s3, dav=dav)
+    return MadeKey(**asdict(KeyFacts.of(key)), secret=key.secret, s3=s3, dav=dav, warnings=tuple(warnings))
 
 
 @routes.add("DELETE", f"{_SETTINGS}/keys/{{name}}", local=True)

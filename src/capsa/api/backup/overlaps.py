@@ -1,0 +1,110 @@
+"""Keep backups and the folders of programs apart, because programs can only read a backed-up folder.
+
+Of a backup and an access key that may write, whichever is set up second is refused. A key for all folders is only
+reported, and so is an overlap that exists already. Read-only and expired keys conflict with nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
+from shlex import quote
+
+from msgspec import Struct
+
+from capsa.api.home.access_file import read_access_keys
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.snapshots.listing import find_backed_up, find_unreadable
+from capsa.core.access import AccessKey
+from capsa.core.files.names import overlap
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.errors import CapsaError, LockedError, RefusedError
+
+
+class Overlap(Struct, frozen=True):
+    """An access key that may write, and a backed-up folder within its reach."""
+
+    key: AccessKey
+    backup: str
+
+    @property
+    def message(self) -> str:
+        """Return what this means for the program."""
+        where = f"the folder {self.key.folder}" if self.key.folder else "all folders"
+        return f"The access key {self.key.name} is for {where}, but can only read the backup {self.backup}."
+
+
+def find_overlaps(connection: HomeConnection, backups: Iterable[str]) -> list[Overlap]:
+    """Return the overlaps of some backed-up folders with this computer's access keys."""
+    return _pair(_writing_keys(connection), backups)
+
+
+async def check_new_access_key(connection: HomeConnection, key: AccessKey) -> list[str]:
+    """Return warnings about a key that is to be saved. Asks for no passphrase.
+
+    Raises `RefusedError` if it is for writing to a folder that overlaps a backup.
+    """
+    warnings = list[str]()
+    if key.may_write(connection.clock.now()):
+        with suppress(LockedError):
+            opened = connection.opened or await unlock_with(None)(connection.home, connection.link)
+            connection = replace(connection, opened=opened)
+        overlaps = _pair([key], await find_backed_up(connection))
+        if overlaps and key.folder:
+            raise RefusedError(
+                f"{key.folder} overlaps the backup {overlaps[0].backup}, which programs can only read.",
+                "Choose a folder outside the backup, or make a key that can only read.",
+            )
+        warnings += [one.message for one in overlaps]
+        if connection.opened is None:
+            warnings.append(
+                "Your keys are locked, so only this computer's scheduled backups were checked for an overlap with "
+                "this key. After 'capsa unlock', 'capsa status' checks the other backups."
+            )
+    return warnings
+
+
+async def check_backup_folder(connection: HomeConnection, folder: str) -> list[str]:
+    """Return warnings about backing up into a folder; raise `RefusedError` if a new backup would shut out a program."""
+    if not (overlaps := find_overlaps(connection, [folder])):
+        return []
+    named = [one for one in overlaps if one.key.folder]
+    if folder in await find_backed_up(connection) or await _may_hide_backups(connection):
+        return [one.message for one in named]
+    if named:
+        key = named[0].key
+        raise RefusedError(
+            f"{folder} overlaps {key.folder}, the folder of the access key {key.name}: programs can only read backups.",
+            f"Back it up under another name with --as, or first run: capsa access remove {quote(key.name)}",
+        )
+    return [one.message for one in overlaps]
+
+
+async def check_overlaps(connection: HomeConnection, patience: float | None) -> list[Finding]:
+    """Return the findings on keys for one folder; the snapshots are read for `patience` seconds at most."""
+    if keys := [key for key in _writing_keys(connection) if key.folder]:
+        remedy = "Remove that key with 'capsa access remove', and give its program a folder outside the backup."
+        with suppress(CapsaError, TimeoutError):  # other findings report a catalog that cannot be read
+            async with asyncio.timeout(patience):
+                overlaps = _pair(keys, await find_backed_up(connection))
+            return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps]
+    return []
+
+
+async def _may_hide_backups(connection: HomeConnection) -> bool:
+    """Whether snapshots cannot be read, so that an established backup could be mistaken for a new one."""
+    return bool(await find_unreadable(connection) or (await connection.contents()).gaps)
+
+
+def _writing_keys(connection: HomeConnection) -> list[AccessKey]:
+    with suppress(CapsaError):  # a damaged file of keys must not stop backups
+        return [key for key in read_access_keys(connection.home.root) if key.may_write(connection.clock.now())]
+    return []
+
+
+def _pair(keys: Iterable[AccessKey], backups: Iterable[str]) -> list[Overlap]:
+    folders = sorted(backups)
+    return [Overlap(key, folder) for key in keys for folder in folders if not key.folder or overlap(key.folder, folder)]
