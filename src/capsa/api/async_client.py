@@ -23,7 +23,7 @@ from capsa.api.copies.wait import wait_for_copies
 from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
 from capsa.api.files.album_copy import save_published
-from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restore_at
+from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
@@ -446,13 +446,24 @@ class AsyncClient(OpenHome):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
     async def restore_at(
-        self, at: str | datetime, prefix: str = "", *, holder: str | None = None, progress: Progress = ignore_progress
-    ) -> AsyncIterator[StoredFile | FailedFile | Snapshot]:
+        self,
+        at: str | datetime,
+        prefix: str = "",
+        *,
+        holder: str | None = None,
+        progress: Progress = ignore_progress,
+        on_added: Callable[[int], None] | None = None,
+        remove_added: bool = False,
+    ) -> AsyncIterator[StoredFile | FailedFile | Snapshot | RemovedFile]:
         """Bring back every version and snapshot that there was at a time, from the members' bins; later ones stay.
 
-        With a `holder`, only the computer of that name is believed about what was stored then.
+        With a `holder`, only the computer of that name is believed about what was stored then. `on_added` is told how
+        many files were added since; `remove_added` moves them to the bin, if `prefix` names a folder.
         """
-        async for one in restore_at(await self._unlocked(), at, prefix, holder=holder, progress=progress):
+        connection, confirm = await self._unlocked(), without_asking if remove_added else None
+        async for one in restore_at(
+            connection, at, prefix, holder=holder, progress=progress, on_added=on_added, confirm_removal=confirm
+        ):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
     async def meant(self, folder: str = "") -> int:

@@ -18,27 +18,29 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import foresee_emptying
-from capsa.api.results import FailedFile, Loss, SkippedFile, TrashEntry
+from capsa.api.results import FailedFile, Loss, RemovedFile, SkippedFile, TrashEntry, removal_result
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.listing import Snapshot
+from capsa.api.snapshots.listing import Snapshot, find_backed_up
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick_removed, version_id
 from capsa.client.scan.jobs import Progress, Stored, ignore_progress
+from capsa.client.snapshots.added_files import ConfirmRemoval, find_added, remove_added
 from capsa.client.snapshots.revival import Revival
 from capsa.client.snapshots.rewind import read_past, rewind
+from capsa.core.access import is_reserved
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.commands import BinEmptied, EmptyBin
-from capsa.core.files.names import Spellings, check_key, check_new_key
+from capsa.core.files.names import Spellings, check_key, check_new_key, overlap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, NotFoundError, UnreachableError, UsageError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 
 _LOOK_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
@@ -188,11 +190,17 @@ async def restore_at(
     *,
     holder: str | None = None,
     progress: Progress = ignore_progress,
-) -> AsyncIterator[StoredDetails | FailedFile | Snapshot]:
+    on_added: Callable[[int], None] | None = None,
+    confirm_removal: ConfirmRemoval | None = None,
+) -> AsyncIterator[StoredDetails | FailedFile | Snapshot | RemovedFile]:
     """Restore every version and every snapshot that a folder, or everything, had at a time; yield those that lacked.
 
-    What came later stays. With a `holder`, only the computer of that name is believed about what arrived when. Raises
-    `NotFoundError` if no computer goes back so far, or nothing was stored there.
+    With a `holder`, only the computer of that name is believed about what arrived when. Raises `NotFoundError` if no
+    computer goes back so far, or nothing was stored there.
+
+    `on_added` is told how many files were added since. They stay, unless `confirm_removal` is given: then they are
+    moved to the bin as by `remove_added`. That needs a named folder, and raises `RefusedError` if the folder overlaps
+    a backup or could not be restored in full.
     """
     before = at.timestamp() + 1 if isinstance(at, datetime) else parse_moment(at, connection.clock.now())
     if before is None:
@@ -208,11 +216,43 @@ async def restore_at(
     key, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
     if key and await anext(past.scan_folder(key), None) is None:
         raise NotFoundError(f"{key} was not stored at that time.", "Give another time, or leave out the name.")
+    if confirm_removal:
+        await _check_may_remove_from(connection, key)
+    is_complete = not lacking
     async with snapshot_service(connection) as service:  # also lets one such command run at a time
         async for stored in rewind(files, past, key, progress):
+            is_complete = is_complete and stored.error is None
             yield result_of(stored)
         async for one in Revival(files, service, progress).run(past, key):
             yield result_of(one) if isinstance(one, Stored) else Snapshot.of(one)
+    if on_added:
+        count = 0
+        async for _ in find_added(await connection.contents(), past, key):
+            count += 1
+        on_added(count)
+    if confirm_removal:
+        if not is_complete:  # an added file may be the only copy of a file that is not back
+            raise RefusedError(
+                f"No file was removed, because {key} could not be restored in full.",
+                "Correct the errors that were reported, and run the command again.",
+            )
+        async for removed in remove_added(files, past, before, key, confirm_removal):
+            yield removal_result(removed)
+
+
+async def without_asking(keys: Sequence[str]) -> None:
+    """Confirm every removal, for a caller of `restore_at` that has decided in advance."""
+
+
+async def _check_may_remove_from(connection: HomeConnection, folder: str) -> None:
+    """Raise unless a folder is one of the owner's, and no backup would store its removed files again."""
+    if not folder or is_reserved(folder):
+        raise UsageError("Added files are only removed from a named folder.", "Name one of your folders.")
+    if backups := sorted(one for one in await find_backed_up(connection) if overlap(one, folder)):
+        raise RefusedError(
+            f"Added files are not removed from {folder}, because the backup {backups[0]} follows a folder on a disk.",
+            "Restore that folder with 'capsa restore --at WHEN --delete', or leave out --remove-added.",
+        )
 
 
 def _rename(key: str, old: str, new: str) -> str:

@@ -74,8 +74,9 @@ def test_recover_and_one_command_undo_all_that_a_thief_did(tmp_path):
         run_well(new, "recover", card, "--phrase-file", str(tmp_path / "words"), "--name", "new", "--replaces", "Ann")
         assert run(new, "bin", "restore", "--at", "3 days ago").code == 3
         assert run(new, "bin", "restore", "--at", good.isoformat(), "--holder", "nobody").code == 3
-        assert len(run_well(new, "bin", "restore", "--at", good.isoformat()).documents) == 2 * len(NAMES) + 2
-        assert run_well(new, "bin", "restore", "--at", good.isoformat(), "--holder", "Ben").documents == []
+        *restored, added = run_well(new, "bin", "restore", "--at", good.isoformat()).documents
+        assert (len(restored), added) == (2 * len(NAMES) + 2, {"added": 1})
+        assert run_well(new, "bin", "restore", "--at", good.isoformat(), "--holder", "Ben").documents == [added]
 
         with capsa.Client(new) as client:
             assert list(client.restore_at(good, "docs")) == []

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at
-from capsa.api.results import FailedFile, SkippedFile
+from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
+from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
@@ -19,16 +20,18 @@ from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, confirm, somebody_is_there
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_common, add_keys
-from capsa.faces.cli.output import Json, Screen, safe_line
+from capsa.faces.cli.output import Json, Screen, one_line, safe_line
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN
 
 _UNKNOWN: Final = "-"
+_NAMED_MAX: Final = 10
+"""How many added files are named before their removal is confirmed."""
 _QUESTION: Final = (
     "This deletes everything in this computer's bin, also files of other members.",
     "It cannot be undone. Empty the bin? [y/N]",
@@ -44,7 +47,9 @@ EXPLANATION: Final = (
     "--as to restore under another key, or with -r under another prefix. Retained files stay retained. With -r, "
     "files come back with all their versions.\n\n"
     "restore --at brings back every version and snapshot that you had at that time, also after ransomware and 'capsa "
-    "recover'. Later versions stay, as older ones. The other computers tell what arrived when, by their own clocks.\n\n"
+    "recover'. Later versions stay, as older ones. The other computers tell what arrived when, by their own clocks. "
+    "Files that were added since are counted, and stay. With --remove-added and a folder, they are moved to the bin "
+    "after you confirm, except those that may be older or were moved there.\n\n"
     "empty names the removed files that no other computer has, and asks first at a terminal, unless --yes is given. "
     "It cannot be undone. It also deletes what unfinished "
     "puts left. Other computers keep their copies, so restoring may still work. Stored and retained "
@@ -56,6 +61,7 @@ EXAMPLES: Final = (
     ("capsa bin restore report.txt --version 2 --as old.txt", "restore another version, under another key"),
     ("capsa bin restore -r photos", "restore a folder"),
     ("capsa bin restore --at yesterday", "restore all files and snapshots as they were"),
+    ("capsa bin restore --at yesterday lake --remove-added", "also move files that were added since to the bin"),
     ("capsa bin empty", "free the space of removed files on this computer now"),
 )
 
@@ -81,6 +87,8 @@ def _add_restore(parser: ArgumentParser) -> None:
     parser.add_argument("keys", nargs="*", metavar="KEY", help="removed files; with -r or --at a prefix")
     parser.add_argument("--at", metavar="WHEN", help="restore all versions and snapshots of that day or time")
     parser.add_argument("--holder", metavar="NAME", help="with --at: believe only this computer about that time")
+    parser.add_argument("--remove-added", action="store_true", help="with --at: move files added since to the bin")
+    parser.add_argument("--yes", action="store_true", help="with --remove-added: do not ask first")
     parser.add_argument("--as", dest="key", metavar="NEWKEY", help="restore one file under this key; with -r a prefix")
     parser.add_argument("--recursive", "-r", action="store_true", help="restore everything under a prefix")
     add_keys(parser)
@@ -184,21 +192,53 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
         raise UsageError("--at takes one prefix at most, and neither --as nor --version.", "Leave out the rest.")
     for key in options.keys:
         Selection.check_named(key)
-    versions = snapshots = lacking = 0
+    versions = snapshots = lacking = added = removed = 0
+
+    def note_added(count: int) -> None:
+        nonlocal added
+        if added := count:
+            screen.document({"added": count})
+
+    async def ask(keys: Sequence[str]) -> None:
+        progress.clear()
+        names = [f"  {one_line(key)}" for key in keys[:_NAMED_MAX]] + ["  ..."] * (len(keys) > _NAMED_MAX)
+        files = count_of(len(keys), "added file")
+        refusal = RefusedError(
+            f"The folder is restored, but still has {files}.", "Answer y at a terminal, or give --yes."
+        )
+        await confirm(
+            "\n".join([*names, f"Move {files} to the bin?"]), connection.workers, unasked=refusal, declined=refusal
+        )
+
+    confirm_removal = (without_asking if options.yes else ask) if options.remove_added else None
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
         with Progress(screen, "restore") as progress:
             report = PutReport(screen, many=True, serving=connection.facts.serving)
             async for one in restore_at(
-                connection, options.at, *options.keys, holder=options.holder, progress=progress
+                connection,
+                options.at,
+                *options.keys,
+                holder=options.holder,
+                progress=progress,
+                on_added=note_added,
+                confirm_removal=confirm_removal,
             ):
                 if isinstance(one, Snapshot):
                     screen.document({"snapshot": snapshot_as_json(one)})
                     snapshots, lacking = snapshots + 1, lacking + (not one.complete)
+                elif isinstance(one, RemovedFile):
+                    screen.document({"key": one.key, "binned": one.versions})
+                    screen.say(f"{one_line(one.key)}: moved to the bin")
+                    removed += 1
                 else:
                     versions += not isinstance(one, FailedFile)
                     report.add(one)
             report.sum_up()
     screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
+    if added:
+        kept = "None was removed: --remove-added moves those of a named folder to the bin."
+        fate = f"Moved {removed:,} to the bin." if options.remove_added else kept
+        screen.note(f"{count_of(added, 'file was', 'files were')} added since. {fate}")
     if lacking:
         screen.note(f"Files of {count_of(lacking, 'snapshot')} lack copies: see 'capsa status'.")
     return report.exit or (Exit.FEWER_COPIES if lacking else report.exit)
@@ -207,8 +247,11 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
 def _keys_to_restore(options: Namespace) -> list[Spellings]:
     """Return the keys, or the one prefix; raise `UsageError` if the options make no sense together."""
     typed = options.keys
-    if not typed or options.holder is not None:
-        raise UsageError("Name the files to restore, or give --at; --holder goes with --at.", "See 'capsa bin list'.")
+    if not typed or options.holder is not None or options.remove_added:
+        raise UsageError(
+            "Name the files to restore, or give --at; --holder and --remove-added go with --at.",
+            "See 'capsa bin list'.",
+        )
     for key in typed:
         Selection.check_named(key)
     if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated

@@ -1,0 +1,92 @@
+"""Find the files that were added since an earlier catalog, and move them to the bin.
+
+That a file is missing from the earlier catalog does not prove that it is new: it may have had another name, and that
+catalog has only the computers of which a holder has kept a head. Such files are never removed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import Final, TypeAlias
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.versions import version_id
+from capsa.client.commit.removal import KEYS_MAX, Removed
+from capsa.client.puts.file_writer import Files
+from capsa.core.access import is_reserved
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
+from capsa.errors import RefusedError
+
+ConfirmRemoval: TypeAlias = Callable[[Sequence[str]], Awaitable[None]]
+"""Is given the paths of the files that are about to be removed, and raises an error to prevent that."""
+
+_UNKNOWN: Final = "no catalog of that time is known of the computer that stored it, so it may be older"
+_LATE: Final = "it was stored before that time, and reached the other computers later"
+_MOVED: Final = "it may have been moved here, and was not restored under its earlier name"
+_HIDDEN: Final = "it also has versions that were hidden at that time"
+
+
+async def find_added(today: Contents, past: Contents, folder: str) -> AsyncIterator[KeyView]:
+    """Yield the files below a folder, or below all folders, that a `past` catalog did not list."""
+    files = (view async for view in today.scan(Selection(folder).prefix) if not is_reserved(view.key))
+    async for views in abatched(files, KEYS_MAX):
+        earlier = await past.look_up_all(view.key for view in views)
+        for view in views:
+            then, now = earlier[view.key], view.versions[0]
+            if then.current or any(one.digest == now.digest for one in then.versions):
+                continue
+            if now.kind is not Kind.FOLDER or not await past.is_folder(view.key):
+                yield view
+
+
+async def remove_added(
+    files: Files, past: Contents, before: float, folder: str, confirm: ConfirmRemoval
+) -> AsyncIterator[Removed]:
+    """Move the files that were added to a folder to the bin; call this only after the folder was restored in full.
+
+    `past` is the catalog from `before` a Unix time. A file that may be older, is retained, or changes after `confirm`
+    was called stays, and is yielded with an error. Raises `IncompleteError` if today's catalog has gaps.
+    """
+    today = await files.catalog.contents()
+    today.check_whole("Nothing can be removed now")
+    added = [view async for view in find_added(today, past, folder)]
+    reasons = await _find_reasons_to_keep(today, past, before, added) if added else {}
+    for key, reason in reasons.items():
+        yield Removed(key, error=RefusedError(f"{key} stays: {reason}.", "Check it, and remove it with 'capsa rm'."))
+    if chosen := {view.key: version_id(view.versions[0]) for view in added if view.key not in reasons}:
+        await confirm(list(chosen))
+        confirmed = set(chosen.values())
+        async for removed in files.remover.remove(list(chosen), expected=lambda version: version in confirmed):
+            yield removed
+
+
+async def _find_reasons_to_keep(
+    today: CurrentContents, past: Contents, before: float, added: Sequence[KeyView]
+) -> dict[str, str]:
+    """Return, by path, why the removal of a file could take away content that was stored at that time."""
+    known = past.roots.keys() - {head.device for head in today.branches}  # `past` has only one branch of a fork
+    idle = {device for device, head in today.newest.items() if head.created < before}
+    digests = {one.digest for view in added for one in view.versions if one.size}
+    moved = set[bytes]()
+    async for view in today.scan_removed():
+        kept = {one.digest for one in view.versions}
+        for one in (one for one in view.removed if one.digest in digests and one.digest not in kept):
+            then = await past.look_up(view.key)
+            if one.dot.device not in known or any(old.digest == one.digest for old in then.versions):
+                moved.add(one.digest)
+    earlier, reasons = await past.look_up_all(view.key for view in added), dict[str, str]()
+    for view in added:
+        # Removed entries count, too: compaction records a version again under the name of the computer that runs it.
+        if any(one.dot.device not in known for one in (*view.versions, *view.removed)):
+            reasons[view.key] = _UNKNOWN
+        elif any(one.dot.device in idle for one in view.versions):
+            reasons[view.key] = _LATE
+        elif any(one.digest in moved for one in view.versions):
+            reasons[view.key] = _MOVED
+        elif earlier[view.key].versions:
+            reasons[view.key] = _HIDDEN
+    return reasons
