@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 from functools import partial
+from unittest import mock
 
 import pytest
 
@@ -12,9 +13,10 @@ from capsa.core.claims import make_release
 from capsa.core.control.commands import BinEmptied, Done, EmptyBin, EndClaims
 from capsa.core.control.status import Holders, HoldersReply, Status, StatusReply
 from capsa.node.app import Node
+from capsa.stores.bucket.store import BucketStore
 from capsa.testing.world.bucket import SimBucket, Trouble
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_departures import Members
+from tests.scenarios.test_departures import QUICK, Members
 from tests.stores.bucket.steps import DAY, HOUR, always, segments
 from tests.variants import few
 
@@ -59,6 +61,16 @@ def scenario(main, seed=0):
         await friends.check_bucket_alone()
 
     simulate(gathered, seed)
+
+
+def test_a_bucket_is_asked_for_few_proofs():
+    async def main(friends):
+        await friends.put("many blocks", 300_000)
+        with mock.patch.object(BucketStore, "sample", autospec=True, side_effect=BucketStore.sample) as sampled:
+            await asyncio.sleep(3 * QUICK.confirm)
+        assert 0 < sampled.call_count <= 4 * 4
+
+    scenario(main)
 
 
 @pytest.mark.parametrize("seed", few(range(20), 2))

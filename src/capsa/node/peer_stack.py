@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import ABILITIES, RELAY
+from capsa.core.members.features import ABILITIES, METERED, RELAY
 from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
 from capsa.core.peers.relays import RELAY_MESSAGES
@@ -58,7 +58,8 @@ class PeerStack:
         config, entropy = context.config, context.entropy
         self._clock = context.clock
         self._boot = boot
-        self._abilities = (*ABILITIES, RELAY) if config.relay else ABILITIES
+        optional = {RELAY: bool(config.relay), METERED: context.storage.bucket is not None}
+        self._abilities = (*ABILITIES, *(name for name, applies in optional.items() if applies))
         self._answer: Handler
         self._on_open: Callable[[Session], None]
         self.members = members = Members(context)

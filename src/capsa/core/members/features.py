@@ -45,6 +45,9 @@ RELAYED: Final = "relayed"
 RELAY: Final = "relay"
 """The node passes on connections between others. Its operator decides that, so it is not among `ABILITIES`."""
 
+METERED: Final = "metered"
+"""The node pays for each read, so routine audits ask it for few proofs. Only a store in a bucket says so."""
+
 DIAL_BACK: Final = "dial-back"
 """The node tells others whether they can be dialled (`capsa.net.dial_back`)."""
 

@@ -19,6 +19,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, indexes_of
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
+from capsa.core.members.features import METERED
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
@@ -37,9 +38,10 @@ _KEEP_SECONDS: Final = 60.0
 """How often the nodes that are away are recorded."""
 _SEEN_SECONDS: Final = 600.0
 """By how much the time may be off at which a node was heard last, after this one was killed."""
-_SAMPLES: Final = 256
-"""Blocks that a holder has to prove each time: of a loss of 2 % it hides with a probability of less than 1 %."""
-_PARTS_SAMPLED: Final = 16
+_SAMPLED: Final = 16
+"""Parts, and blocks of each, that a holder proves each time: a loss of 2 % hides with less than 1 % probability."""
+_SAMPLED_IF_METERED: Final = 2
+"""The same for a store in a bucket, which finds lost objects by listing them. More would exceed daily free quotas."""
 _TRIES_MAX: Final = 100
 """How often a node is asked that has just started, and adds up its sums."""
 _RENEWED_AT_ONCE: Final = 16
@@ -264,7 +266,7 @@ class Auditor(Component):
         Returns what it should have, if nothing was missing.
         """
         known = await self._on_disk(self._copies.parts_of, node)
-        sample = self._sample(known)
+        sample = self._sample(known, _SAMPLED_IF_METERED if self._peers.features.can(node, METERED) else _SAMPLED)
         lost, missing = await self._prove(node, sample)
         if not lost:
             lost = missing = await self._try_one(node, sample)
@@ -305,13 +307,13 @@ class Auditor(Component):
                 return
             await asyncio.sleep(self._timing.confirm_returned)
 
-    def _sample(self, parts: Sequence[PartHeld]) -> list[PartHeld]:
-        """Return a random few of the blocks that a node should have."""
-        drawn = [parts[self._draw(len(parts))] for _ in range(_PARTS_SAMPLED if parts else 0)]
+    def _sample(self, parts: Sequence[PartHeld], count: int) -> list[PartHeld]:
+        """Return up to `count` random blocks in each of `count` random parts that a node should have."""
+        drawn = [parts[self._draw(len(parts))] for _ in range(count if parts else 0)]
         sample = []
         for part in {part.digest: part for part in drawn}.values():
             held = indexes_of(part.held)
-            some = {held[self._draw(len(held))] for _ in range(_SAMPLES // _PARTS_SAMPLED)}
+            some = {held[self._draw(len(held))] for _ in range(count)}
             sample.append(PartHeld(part.digest, bits_of(some), part.confirmed))
         return sample
 
