@@ -27,7 +27,7 @@ PURE = {
     *("fractions", "functools", "hashlib", "heapq", "hmac", "html", "itertools", "json", "math", "operator", "re"),
     *("shlex", "statistics", "string", "struct", "textwrap", "types", "typing", "unicodedata", "zlib"),
     *("blake3", "cryptography", "msgspec", "capsa.core", "capsa.errors", "capsa.runtime"),
-    *("array", "backports.zstd", "compression.zstd", "pyfastcdc", "pyexpat", "xml.parsers"),
+    *("array", "backports.zstd", "compression.zstd", "pyfastcdc", "pyexpat", "xml.parsers", "xml.etree"),
 }
 """What `core` may import, with what lies below."""
 OF_OTHER_PYTHONS = "backports" if sys.version_info >= (3, 14) else "compression"

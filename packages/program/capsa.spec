@@ -15,7 +15,7 @@ data, libraries, modules = [], [], []
 for package in ("capsa", "iroh"):  # they name files and modules that are found only as they run
     found = collect_all(package, filter_submodules=is_wanted)
     data, libraries, modules = data + found[0], libraries + found[1], modules + found[2]
-for package in ("capsa", "grpcio", "iroh", "keyring", "mfusepy", "wsgidav", "websockets", "zeroconf"):  # extras are not followed
+for package in ("capsa", "grpcio", "iroh", "keyring", "mfusepy", "websockets", "zeroconf"):  # extras are not followed
     data += copy_metadata(package, recursive=True)  # the licences of all packages
 modules += ["keyring.backends.SecretService", "mfusepy", "secretstorage", "watchfiles._rust_notify"]  # imported by their names
 

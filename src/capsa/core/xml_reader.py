@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import ChainMap
 from collections.abc import Iterator
 from html import escape
-from typing import Final, NoReturn
+from typing import Final, NoReturn, TypeAlias
+from xml.etree import ElementTree
 from xml.parsers import expat
 
 from msgspec import Struct, field
@@ -19,6 +20,9 @@ _PIECE_SIZE: Final = 16 * 1024
 _UNREPORTED_SIZE_MAX: Final = 128 * 1024
 """Bytes in which no tag ends. Expat collects all attributes of a tag before they can be counted."""
 _PREDEFINED: Final = {"": "", "xml": "http://www.w3.org/XML/1998/namespace"}
+
+WholeElement: TypeAlias = ElementTree.Element
+"""An element whose `tag` is `{namespace}name`."""
 
 
 class XmlError(ValueError):
@@ -68,7 +72,7 @@ class Element(Struct):
 
 
 def parse_xml(data: bytes, limits: XmlLimits) -> Element:
-    """Return the root element, or raise `XmlError`. A document that passes is safe to give to another parser."""
+    """Return the root element, or raise `XmlError`."""
     builder, parser = _TreeBuilder(limits), expat.ParserCreate()
     parser.buffer_text = True
     parser.StartElementHandler = builder.start
@@ -87,6 +91,21 @@ def parse_xml(data: bytes, limits: XmlLimits) -> Element:
     except (expat.ExpatError, ValueError, LookupError) as error:  # the latter two for unknown encodings
         raise XmlError(str(error)) from None
     return builder.document.children[0]
+
+
+def parse_whole_xml(data: bytes, limits: XmlLimits) -> WholeElement:
+    """Return the root element with attributes and mixed content, for parts that are given back; or raise `XmlError`."""
+    parse_xml(data, limits)
+    try:
+        return ElementTree.fromstring(data)  # it has no DTD, and is within its limits
+    except ElementTree.ParseError as error:
+        raise XmlError(str(error)) from None
+
+
+def write_xml(element: WholeElement) -> str:
+    """Return an element with the namespaces that it uses, and without the text that follows it."""
+    element.tail = None
+    return ElementTree.tostring(element, encoding="unicode")
 
 
 def _refuse_dtd(*_: object) -> NoReturn:

@@ -101,6 +101,7 @@ class PeerHandlers(Component):
         self._reputations = peers.reputations
         self._offloader = replication.offloader
         self._rebalancer = replication.rebalancer
+        self._collector = maintenance.collector
         self._limits = maintenance.limits
         self._allowance = maintenance.allowance
         self._former_members = maintenance.former_members
@@ -188,6 +189,7 @@ class PeerHandlers(Component):
                 await self._guests.put(ClaimId(message.claim), batch)
         except NoSpaceError as refusal:
             await self._allowance.put(owner, ClaimId(message.claim), batch, refusal)
+        await self._collector.abandon_if_released(ClaimId(message.claim))
         self._transfers.taken(session.peer.node, len(payload))
         return PutDone(), ()
 
@@ -280,6 +282,7 @@ class PeerHandlers(Component):
             raise NotMemberError("The owner of this release is not a member of the network.")
         await self._store.release(note)
         await self._releases.ended(note)
+        await self._collector.abandon_released(note.claims)
         return Released(), ()
 
     async def _get(self, session: Session, message: Get, payload: memoryview) -> Answer:

@@ -52,12 +52,24 @@ def test_a_folder_is_listed_once_wherever_its_files_stand_among_the_keys(drive):
     assert sorted(drive.names()) == sorted(["a/", "b/", "c/", "a.txt", "a0", "c!", *names[5:]])
 
 
-@pytest.mark.parametrize("name", ["a b;c?d#e", "100%41 & <b>+'\"", "é\U0001f600\uffff", "back\\slash.", "new\nline"])
+@pytest.mark.parametrize("name", ["a b;c?d#e", "100%41 & <b>+'\"", "é\U0001f600\uffff", "back\\slash."])
 def test_a_name_is_the_same_in_path_href_and_destination(drive, name):
     drive(201, "PUT", name, b"1")
     drive.move(201, name, f"{name}2", "COPY")
     drive.move(201, name, f"{name}3")
     assert (sorted(drive.names()), drive.read(f"{name}3")) == ([f"{name}2", f"{name}3"], b"1")
+
+
+def test_new_names_are_refused_as_by_s3_and_http_but_stored_ones_are_served(drive, tmp_path):
+    (tmp_path / "new\nline").write_text("1")
+    run_well(drive.home, "put", "-r", str(tmp_path), "--as", drive.folder)
+    drive(204, "PUT", "new\nline", b"2")
+    for name in ("other%0Aline", "latin%E9", "%F4%8F%B8%8A"):
+        for method, body in (("PUT", b""), ("MKCOL", None)):
+            drive(400, method, drive.path("") + name, body)
+        drive.move(400, "new\nline", drive.path("") + name)
+    drive(201, "PUT", "Icon\r", b"")
+    assert (sorted(drive.names()), drive.read("new\nline")) == (["Icon\r", "new\nline"], b"2")
 
 
 def test_both_normal_forms_of_a_name_are_one_file(drive):

@@ -37,6 +37,7 @@ def test_what_succeeded_outlives_the_computer_and_nothing_succeeds_alone(tmp_pat
         holder.stop()
         for method, name, body in (("PUT", "a", b"new"), ("MKCOL", "e", None), ("LOCK", "b", LOCK)):
             assert b"No other computer" in drive(503, method, name, body).body
+        drive(424, "PUT", "a", b"new", user_agent="WebDAVFS/3.0.0 (03008000) Darwin/23.1.0")  # 503: "no such file"
         for method in ("MOVE", "COPY"):
             drive.move(503, "a", "c", method)
         assert (drive.names(), drive.read("a")) == (["a", "empty/"], b"old")

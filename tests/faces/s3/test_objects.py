@@ -5,11 +5,16 @@ from __future__ import annotations
 import base64
 import hashlib
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from http.client import HTTPConnection
+from urllib.parse import quote, urlsplit
+from xml.etree import ElementTree
 
 import pytest
 
 import capsa
+from capsa.api.web.endpoint import saved_address
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.s3.conftest import MIB, Bucket, code_of, refused
 from tests.node.network import noise
@@ -113,6 +118,42 @@ def test_awkward_names_come_back_byte_for_byte_with_and_without_url_encoding(pro
     for name in AWKWARD:
         bucket.copy_object(Key=f"copy/{name}", CopySource={"Bucket": bucket.name, "Key": name})
     assert [bucket.get(name).decode() for name in bucket.names(Prefix="copy/")] == sorted(AWKWARD)
+
+
+def test_no_name_and_no_prefix_breaks_the_xml_of_a_listing(program, bucket):
+    def listed(query, element):
+        answer = program.ask("GET", f"/{bucket.name}?{query}")
+        return [one.text for one in ElementTree.fromstring(answer.body).iterfind(f".//{{*}}{element}")]
+
+    for name in (names := ["a\ufffe/b", "a\uffffb", "a\U0001f600"]):
+        bucket.put(name, name.encode())
+    assert bucket.names() == names
+    shown = listed("list-type=2", "Key")
+    assert [bucket.get(name).decode() for name in shown] == names
+    assert listed(f"marker={quote(shown[1])}", "Key") == names[2:]
+    assert listed("prefix=%01&versions=", "Prefix") == ["\ufffd"]
+    bucket.delete_objects(Delete={"Objects": [{"Key": name} for name in shown]})
+    assert bucket.names() == []
+
+
+def test_a_copy_gets_the_checksum_that_is_asked_for(bucket):
+    bucket.put("a", data := noise(MIB + 1))
+    wanted, source = base64.b64encode(hashlib.sha256(data).digest()).decode(), {"Bucket": bucket.name, "Key": "a"}
+    assert "ChecksumCRC32" in bucket.copy_object(Key="same", CopySource=source)["CopyObjectResult"]
+    for name in ("b", "a"):
+        copied = bucket.copy_object(Key=name, CopySource=source, ChecksumAlgorithm="SHA256")["CopyObjectResult"]
+        assert (
+            copied["ChecksumSHA256"] == bucket.head_object(Key=name, ChecksumMode="ENABLED")["ChecksumSHA256"] == wanted
+        )
+
+
+def test_a_name_that_s3_stored_in_another_normal_form_is_overwritten_through_http(program, bucket):
+    bucket.put("e\u0301", b"old")
+    login, url = {"authorization": f"Bearer {program.key['secret']}"}, saved_address(program.home)
+    with closing(HTTPConnection(urlsplit(url).netloc)) as connection:
+        connection.request("PUT", f"/api/v1/files/{bucket.name}/e%CC%81", b"new", login)
+        assert connection.getresponse().status == 201
+    assert (bucket.names(), bucket.get("e\u0301")) == (["e\u0301"], b"new")
 
 
 def test_a_name_that_capsa_cannot_hold_is_refused_and_never_changed(bucket):

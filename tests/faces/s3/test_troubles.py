@@ -7,6 +7,7 @@ from contextlib import ExitStack
 import pytest
 
 import capsa
+from capsa.api.web.endpoint import saved_address
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.s3.conftest import ALL, Bucket, Program, refused, up
 from tests.faces.s3.test_multipart import FIRST, Upload
@@ -58,6 +59,26 @@ def test_what_succeeded_outlives_the_computer_and_nothing_succeeds_alone(tmp_pat
         found = bucket.head_object(Key="k")
         assert (found["ETag"], found["VersionId"], found["Metadata"]) == (first["ETag"], first["VersionId"], {"a": "b"})
         assert bucket.put("k", b"from the new one")["VersionId"]
+
+
+def test_http_refuses_a_file_that_no_holder_takes_unless_it_is_not_to_wait_or_nobody_has_joined(tmp_path):
+    ann, ben = tmp_path / "ann", tmp_path / "ben"
+    run_well(ann, "init", "--name", "Ann", "--copies", "1")
+    with up(ann) as node:
+        program = Program(ann, node.s3, "--all-folders")
+        program.url, login = saved_address(ann), {"authorization": f"Bearer {program.key['secret']}"}
+
+        def ask(method, path, body=None):
+            return program.send(method, f"/api/v1/files/{path}", body, login)
+
+        assert ask("PUT", "d/a", b"old").status == 201
+        run_well(ben, "join", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
+        with up(ben, s3="off"):
+            meet(ann)
+        assert [ask("PUT", "d/a", body).status for body in (b"small", FIRST, iter([b"streamed"]))] == [503] * 3
+        assert ask("GET", "d/a").body == b"old"
+        assert [ask("PUT", path, b"new").status for path in ("d/a?wait=false", "d/a")] == [201, 503]
+        assert ask("DELETE", "d/a").status == 200
 
 
 def test_locked_keys_are_a_refusal_with_its_reason(tmp_path):

@@ -2,53 +2,52 @@
 
 from __future__ import annotations
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 from xml.etree import ElementTree
 
 from starlette.requests import Request
-from wsgidav.dav_error import DAVError
 
 from capsa.api.view.tree import Item
-from capsa.errors import UsageError
-from capsa.faces.dav.judge import Judge
-from capsa.faces.dav.locks import Locks
-from capsa.faces.dav.properties import BEGIN, END, Facts, describe
-from capsa.faces.dav.requests import destination_of, href_of, parse_time, path_of, read_document
+from capsa.faces.dav.documents import parse_lock, parse_patch, parse_wanted
+from capsa.faces.dav.if_header import parse_if
+from capsa.faces.dav.locks import Lock
+from capsa.faces.dav.properties import Facts, describe, describe_locks, describe_patch, document
+from capsa.faces.dav.requests import DavError, destination_of, href_of, parse_time, path_in, path_of, seconds_of
+from capsa.faces.http.conditions import Conditions, Validators, wanted_range
 from tests.faces.dav.conftest import LOCK, patch
 from tests.fuzz.target import Target
 
-_METHODS: Final = ("PROPFIND", "PROPPATCH", "LOCK", "PUT", "GET")
-_HEADERS: Final = (b"if", b"timeout", b"if-match", b"if-unmodified-since", b"depth")
-_FILE: Final = Facts(Item("a"), is_folder=False, modified=0, tag="t")
+_FILE: Final = Facts(Item("a"), is_folder=False, modified=0, etag='"t"')
 
 
-def _request(method, body=b"", headers=()):
-    async def receive():
-        return {"type": "http.request", "body": body}
-
-    return Request({"type": "http", "method": method, "headers": list(headers)}, receive)
-
-
-def _judge(request):
-    judge, document = Judge(Locks(), "key", {"a": _FILE}), asyncio.run(read_document(request, UsageError("Cut off.")))
-    with suppress(DAVError):
-        judge.judge(request, "a", document)
-        ElementTree.fromstring(BEGIN + describe(_FILE, "/a", judge.wanted, judge.locks_on(_FILE)).encode() + END)
-        for xml in filter(None, judge.changes.values()):
-            ElementTree.fromstring(xml)
+def _request(method, headers=()):
+    return Request({"type": "http", "method": method, "headers": list(headers)})
 
 
 def _xml(data):
-    for method in _METHODS[:3]:
-        _judge(_request(method, data))
+    answers = []
+    with suppress(DavError):
+        answers.append(describe(_FILE, "/a", parse_wanted(data), ""))
+    with suppress(DavError):
+        asked = parse_patch(data)
+        answers += [describe_patch(_FILE, "/a", asked.names, asked.refused), *filter(None, asked.changes.values())]
+    with suppress(DavError):
+        answers.append(describe_locks([Lock("a", "key", owner=parse_lock(data)[1])], 0))
+    for answer in answers:
+        ElementTree.fromstring(document("multistatus", answer))
 
 
 def _header(data):
-    parse_time(data.decode("latin-1"))
-    method = _METHODS[len(data) % 5]
-    _judge(_request(method, LOCK if method == "LOCK" else b"", [(_HEADERS[len(data) // 5 % 5], data)]))
+    text, current = data.decode("latin-1"), Validators('"t"', 0, is_date_strong=True)
+    parse_time(text)
+    seconds_of(_request("LOCK", [(b"timeout", data)]))
+    wanted_range({"range": "bytes=1-", "if-range": text}, current, 9)
+    for name in ("if-match", "if-unmodified-since", "if-modified-since"):
+        Conditions.parse({name: text}, reads=True).allow_change(current)
+    for one in parse_if(text):
+        one.holds(["x:y"], '"t"')
+        path_in(one.url or "")
 
 
 def _destination(data):

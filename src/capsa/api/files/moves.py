@@ -13,6 +13,7 @@ from capsa.api.results import CopiedFile, stored_file_of
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import Expected, pick
 from capsa.client.listings.publications import read_publications
+from capsa.client.puts.moves import MakeWay
 from capsa.core.catalog.moves import Route
 from capsa.core.files.names import SEPARATOR, as_key, last_part
 from capsa.core.files.restore_paths import Selection
@@ -38,16 +39,17 @@ async def copy_or_move(
     version: str | None = None,
     expected: Expected | None = None,
     needs_holder: bool = False,
+    make_way: MakeWay | None = None,
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
     contents = await connection.contents()
     found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
-    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder)
+    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder, make_way is not None)
     is_published = await check_route(connection, route)
     files = connection.files()
     await files.catalog.release_stale()
-    async for moved in files.mover.carry(route, expected):
+    async for moved in files.mover.carry(route, expected, make_way):
         if is_published:  # with the first files, so that an interrupted move can be finished by a merge
             await follow_move(connection, route)
             is_published = False

@@ -26,9 +26,11 @@ from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
+from capsa.client.commit.recorder import NoHolderError, is_alone
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
 from capsa.client.scan.sources import StreamSource
+from capsa.core.control.commands import Greet, Greeted
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_key
 from capsa.core.members.statements import COPIES_MAX
@@ -51,6 +53,8 @@ class PutArguments(TypedDict, total=False):
     """Add a version where the key holds other bytes, times or permissions; else other bytes are a `RefusedError`."""
     wait: bool
     """Return when the copies are made, which is the default; else once the file is safe on this computer."""
+    needs_holder: bool
+    """Store nothing, and raise `UnreachableError`, if the network has other computers and none of them takes a copy."""
 
 
 class PutFolderArguments(PutArguments, total=False):
@@ -86,6 +90,7 @@ async def put_sources(
     `expected` is asked about the version under the sources' key when that is recorded. `begin` is called with the key
     of each file that is read, on any thread. `capsa.api.files.after_put` has what may follow a put of folders.
     """
+    options = await _for_network(connection, options)
     files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
     for folder in () if dry_run else filter(is_folder, sources.paths):
         track_folder(connection, folder, sources.key_of(folder))
@@ -93,14 +98,31 @@ async def put_sources(
         assert sources.key is not None
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
         files.catalog.expect(sources.key, expected)
+    files.catalog.needs_holder = options.needs_holder
     async for result in run.preview(files) if dry_run else run.put(files, progress):
-        yield result
+        if options.needs_holder and isinstance(result, StoredFile) and result.unchanged and _is_alone(result):
+            yield FailedFile(result.key, NoHolderError(result.key))
+        else:
+            yield result
+
+
+def _is_alone(stored: StoredFile) -> bool:
+    return is_alone(stored.copies.wanted - 1, stored.copies.durable)
+
+
+async def _for_network(connection: HomeConnection, options: PutOptions) -> PutOptions:
+    """Return options that need no holder while this is the network's only computer: else nothing could be stored."""
+    if options.needs_holder and (await connection.link.ask(Greet(), Greeted)).members < 2:
+        return replace_options(options, needs_holder=False)
+    return options
 
 
 def make_put_options(now: float, options: PutArguments, known: type = PutArguments) -> PutOptions:
     """Return what a put is asked for; `UsageError` on those that no file can have, or that are not `known`."""
     check_keywords(options, known.__annotations__)
     until, slack = _until(options.get("retain"), now)
+    if options.get("needs_holder") and not options.get("wait", True):
+        raise UsageError("A file that needs a holder must wait for it.", "Leave out needs_holder or wait.")
     copies = options.get("copies")
     if copies is not None and not 0 <= copies <= COPIES_MAX:
         raise UsageError(f"A file cannot have {copies} copies on other nodes.", f"Give 0 to {COPIES_MAX}.")
@@ -111,6 +133,7 @@ def make_put_options(now: float, options: PutArguments, known: type = PutArgumen
         wait=options.get("wait", True),
         retain_until=until,
         retain_slack=slack,
+        needs_holder=options.get("needs_holder", False),
     )
 
 
@@ -153,13 +176,14 @@ async def write(
     key, mtime_ns = check_new_key(key), _nanoseconds(modified)
     async with AsyncExitStack() as stack:
         if isinstance(data, bytes | bytearray | memoryview):
+            put_options = await _for_network(connection, put_options)
             if stored := await write_small(connection, key, data := bytes(data), put_options, mtime_ns, expected):
                 progress(stored.size)
                 return stored
             job = _job_of_bytes(key, data, mtime_ns)
         elif isinstance(data, AsyncIterable):
             arrived, workers = await stack.enter_async_context(arriving(data))
-            connection = replace(connection, workers=workers)
+            connection, put_options = replace(connection, workers=workers), replace_options(put_options, upload=True)
             job = Job(key, partial(StreamSource, arrived, mtime_ns=mtime_ns), repeatable=False)
         elif hasattr(data, "read"):
             job = Job(key, partial(StreamSource, data, mtime_ns=mtime_ns), repeatable=False)

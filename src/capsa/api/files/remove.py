@@ -11,6 +11,7 @@ from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.forget import ShownKeys, check_all_searched, find_showing, take_out
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.removal import Removed, Remover
+from capsa.core.catalog.histories import check_unretained
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
@@ -111,12 +112,16 @@ class Removal:
 async def remove(
     connection: HomeConnection, key: str, *, version: str | None, recursive: bool, expected: Expected | None
 ) -> list[RemovedFile]:
-    """Run a `Removal` of one key or prefix; raise the first error after the rest is done."""
+    """Run a `Removal` of one key or prefix, or raise its first error. If one file is retained, none is removed."""
     removal = Removal([key], version=version, recursive=recursive)
     if version is None and not recursive:
         [stored] = await find_keys(connection, [spellings(key)])
         if removed := await remove_plainly(connection, stored, expected):
             return [removed]
+    if recursive:
+        [prefix], now = await find_keys(connection, [Selection.spellings(key)]), connection.clock.now()
+        async for view in (await connection.contents()).scan_folder(prefix):
+            check_unretained(view.key, view.versions, now)
     results = [one async for one in removal.run(connection, expected=expected)]
     for result in results:
         if isinstance(result, FailedFile):

@@ -46,7 +46,8 @@ async def write_small(
         return Edit()
 
     try:
-        changed = await connection.commits.submit(files.catalog, Change(key, decide, arrival, expected is not None))
+        change = Change(key, decide, arrival, expected is not None, options.needs_holder)
+        changed = await connection.commits.submit(files.catalog, change)
     except ChangedError:
         return None
     assert changed.version is not None

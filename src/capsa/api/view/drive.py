@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -14,29 +15,34 @@ from msgspec.structs import replace
 from capsa.api.files.moves import check_route, copy_or_move
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.remove import remove
-from capsa.api.view.files import hide
+from capsa.api.view.files import hide, hiding
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.tree import Children, Item, Tree
 from capsa.client.bin.listing import removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.versions import Expected, version_id
-from capsa.client.commit.changes import Change, ClashError, NoHolderError, is_alone
+from capsa.client.commit.changes import VERSIONS_MAX, Change, ChangeSet, ClashError
+from capsa.client.commit.recorder import CatalogTransaction, NoHolderError, is_alone
 from capsa.client.encode.intake import Observer
 from capsa.client.scan.jobs import PutOptions, check_put_key, ignore_progress
 from capsa.core.access import DeniedError, Right
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.histories import Edit, check_unretained
+from capsa.core.catalog.histories import Edit, check_unretained, history_of
 from capsa.core.catalog.labels import Filing, Labels, labels_of, with_labels
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.view import KeyView
-from capsa.core.files.names import SEPARATOR
+from capsa.core.files.exact_names import name_of_key
+from capsa.core.files.filenames import spell
+from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind, nearest_mtime
-from capsa.core.files.safe_saves import SafeSaves, is_fresh
-from capsa.errors import CapsaError, ChangedError, SurpriseError
+from capsa.core.files.safe_saves import SafeSaves, is_draft, is_fresh
+from capsa.errors import CapsaError, ChangedError, RefusedError, SurpriseError, UsageError
 
 LISTED_MAX: Final = 250
 """Items that are read at a time: the node has other things to do between them."""
+_FINDERS_ICON: Final = spell(b"Icon\r")
+"""The one name with a control character that is accepted: Finder cannot copy a folder with its own icon otherwise."""
 
 
 def properties_of(item: Item) -> dict[str, str]:
@@ -100,6 +106,12 @@ class DriveView:
             [one for one in found.items if one.kind is not Kind.LINK and program.reaches(one.key)], found.rest
         )
 
+    async def has_unique_time(self, version: VersionEntry) -> bool:
+        """Whether no other content was ever stored under this key with a time in the same second."""
+        view = await self._view.sight.contents.look_up(version.key)
+        others = (one for one in (*view.versions, *view.removed) if one.digest != version.digest)
+        return all(one.mtime_ns // 10**9 != version.mtime_ns // 10**9 for one in others)
+
     async def open(self, version: VersionEntry) -> AsyncStoredFile:
         """Open a file that is readable."""
         return await self._view.open(version)
@@ -111,6 +123,8 @@ class DriveView:
         await self.guard.check_change(self._view.sight, key, Right.ADD, as_folder=as_folder)
         await self._view.sight.check_no_default_retention(key)
         check_put_key(key)
+        if name_of_key(name := last_part(key)) is None and name != _FINDERS_ICON and await self.find(key) is None:
+            raise UsageError("A new name must be UTF-8, without control characters and those that capsa reserves.")
 
     async def write(
         self,
@@ -183,7 +197,9 @@ class DriveView:
 
         await view.submit(Change(item.key, decide, arrival, needs_holder=True))
 
-    async def _add_folder(self, key: str, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
+    async def _add_folder(
+        self, key: str, mtime_ns: int | None, properties: Mapping[str, str], *, replaces: bool = False
+    ) -> None:
         sight = self._view.sight
         before = await sight.contents.look_up(key)
         intake = sight.files.intake(await sight.files.destination_after(key, None, PutOptions()))
@@ -191,6 +207,8 @@ class DriveView:
         arrival.entry = self._labelled(arrival.entry, Labels(rules=await sight.rules_of(key)), properties)
 
         def decide(now: KeyView) -> Edit:
+            if replaces:
+                return Edit(self._removal_of(now).ended)
             if now.current is not None and now.current.kind is not Kind.FOLDER:
                 raise ClashError(key + SEPARATOR, key)
             return Edit()
@@ -224,44 +242,49 @@ class DriveView:
     async def carry(
         self, source: Item, target: str, there: Item | None, *, move: bool, expected: Expected | None
     ) -> None:
-        """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version."""
+        """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version.
+
+        The first head decides the outcome, and needs a holder. No later step does, and so none can be refused for that.
+        """
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
-        makes_way = move and not is_folder and self._saves.makes_way(source.key, target, self.began)
+        steps_aside = move and not is_folder and self._saves.makes_way(source.key, target, self.began)
         replaces = there is not None and Kind.FOLDER in (source.kind, there.kind)
-        await self._check_carry(source, target, move=move, thoroughly=makes_way or replaces)
+        await self._check_carry(source, target, move=move, thoroughly=steps_aside or replaces)
         if there is not None and replaces:
-            await self._clear(there, source)
-        elif there is None and move and await self._take_back(source, target):
-            expected = None
+            await self._check_replaceable(there, source)
         carried = copy_or_move(
             sight.connection,
             source.key,
             target,
-            move=move and not makes_way,
+            move=move and not steps_aside,
             new_version=True,
             expected=expected,
             needs_holder=True,
+            make_way=partial(self._make_way, target) if replaces else None,
         )
-        alone = [one.key async for one in carried if is_alone(one.copies.wanted - 1, one.copies.durable)]
-        if alone:
-            raise NoHolderError(alone[0])
-        if makes_way:
-            await hide(sight, source.key, as_seen(source), recursive=False)
+        kept = [one.copies async for one in carried if one.unchanged]
+        if kept and not is_folder:  # the target has these bytes, and nothing was recorded
+            if is_alone(kept[0].wanted - 1, kept[0].durable):
+                raise NoHolderError(target)
+            if there is not None and source.version is not None:
+                await self.describe(there, source.version.mtime_ns, properties_of(source))
+        if steps_aside:
+            with suppress(SurpriseError):  # it got a new version meanwhile, as if right after the move
+                await hide(sight, source.key, as_seen(source), recursive=False)
         if there is not None and there.version is not None and self._is_placeholder(there.version):
             await self._drop(there.version)
-        elif there is not None and source.version is not None and not replaces:
-            await self._view.refresh()
-            if (kept := await self.find(target)) and kept.version == there.version:  # it had these bytes
-                await self.describe(kept, source.version.mtime_ns, properties_of(source))
+        elif there is None and move:
+            await self._take_back(source, target)
         if move:
             await self._left(source.key)
 
     async def _check_carry(self, source: Item, target: str, *, move: bool, thoroughly: bool) -> None:
-        """Raise why the program may not; `thoroughly`, also what would else be found once something was deleted."""
+        """Raise why the program may not; `thoroughly`, also what a copy, or a step that comes later, would not find."""
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
         self.guard.check_read(source.key + SEPARATOR if is_folder else source.key)
         if move:
-            await self.guard.check_change(sight, source.key, Right.DELETE, as_folder=is_folder)
+            right = Right.ADD if await self._is_unfinished(source) else Right.DELETE
+            await self.guard.check_change(sight, source.key, right, as_folder=is_folder)
             await sight.check_not_lockable(source.key)
         await self.check_write(target, as_folder=is_folder)
         if thoroughly:
@@ -269,33 +292,63 @@ class DriveView:
             await check_route(sight.connection, Route(source.key, target, move))
             async for one in sight.contents.scan_folder(source.key):
                 if one.current:
-                    check_put_key(target + one.key.removeprefix(source.key))
                     check_unretained(one.key, one.versions if move else (), self.began)
 
-    async def _take_back(self, draft: Item, key: str) -> bool:
-        """Restore the history of a file that was deleted a moment ago for this draft; return whether there was one."""
+    async def _is_unfinished(self, item: Item) -> bool:
+        """Whether a file still has the temporary name of an upload. A program that may only add can rename it."""
+        if item.version is None or item.kind is not Kind.FILE:
+            return False
+        is_new = self._saves.writer_of(item.key) == self.guard.key.id and self._is_fresh(item.version)
+        return is_draft(item.key) or (is_new and len((await self._view.sight.contents.look_up(item.key)).versions) == 1)
+
+    async def _take_back(self, draft: Item, key: str) -> None:
+        """Restore the history of a file that was deleted a moment ago for this draft, below the draft."""
         sight, dots = self._view.sight, self._saves.take_deleted(key, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
-            return False
-        removed = [one.version for one in removed_of(await sight.contents.look_up(key), sight.contents)]
-        for some in batched([RestoreRequest(one, key) for one in reversed(removed) if one.dot in dots], RESTORED_MAX):
-            await sight.files.restorer.reinstate(some, ignore_progress)  # what fails stays in the bin
-        return True
+            return
+        with suppress(CapsaError):  # what fails stays in the bin
+            removed = [one.version for one in removed_of(await sight.contents.look_up(key), sight.contents)]
+            wanted = [RestoreRequest(one, key) for one in reversed(removed) if one.dot in dots]
+            for some in batched(wanted, RESTORED_MAX):
+                await sight.files.restorer.reinstate(some, ignore_progress)
 
     async def copy_empty(self, folder: Item, target: str, there: Item | None) -> None:
         """Copy a folder without what lies in it."""
+        sight = self._view.sight
         await self.check_write(target, as_folder=True)
         if there is not None:
-            await self._clear(there, folder)
-        await self._add_folder(target, None, properties_of(folder))
+            await self._check_replaceable(there, folder)
+        await self._add_folder(target, None, properties_of(folder), replaces=there is not None)
+        inside = [Change(one.key, self._removal_of) async for one in sight.contents.scan(target + SEPARATOR)]
+        if inside:
+            await ChangeSet(sight.files.recorder, inside, {*folders_of(target), target}).publish()
 
-    async def _clear(self, there: Item, source: Item) -> None:
-        """Delete an item in whose place another one is to come."""
+    async def _check_replaceable(self, there: Item, source: Item) -> None:
+        """Raise why an item cannot be deleted, with one head, for another one to take its place."""
+        sight, versions = self._view.sight, 0
         if source.key.startswith(there.key + SEPARATOR):
             raise DeniedError(f"{source.key} lies in {there.key}, and so cannot take its place.")
-        if await self._view.sight.rules_of(there.key):
+        if await sight.rules_of(there.key):
             raise DeniedError(f"This would replace the settings of the bucket {there.key}.", "Name a folder in it.")
-        await self._remove(there, None, only_hide=False)
+        await self.check_removal(there.key, as_folder=there.kind is Kind.FOLDER)
+        sight.contents.check_whole("Nothing can be replaced now")
+        async for one in sight.contents.scan_folder(there.key):
+            check_unretained(one.key, self._removal_of(one).ended, self.began)
+            if (versions := versions + len(one.versions)) > VERSIONS_MAX:
+                raise RefusedError(f"{there.key} has too many files to be replaced at once.", "Delete it first.")
+
+    async def _make_way(self, key: str, transaction: CatalogTransaction) -> None:
+        """Delete a key, and all that lies in it, with the head that brings what takes its place."""
+        changes = [
+            Change(one.key, self._removal_of) async for one in transaction.before.scan_folder(key) if one.versions
+        ]
+        await ChangeSet(self._view.sight.files.recorder, changes, set(folders_of(key))).add_to(transaction)
+
+    def _removal_of(self, view: KeyView) -> Edit:
+        """Return how this program deletes a key: without the right to delete, it only hides it."""
+        if self.guard.removal_right() is Right.DELETE:
+            return Edit(tuple(history_of(view)))
+        return hiding(self._view.sight, view)
 
     async def check_removal(self, key: str, *, as_folder: bool) -> None:
         """Raise why the program may neither remove nor hide a key."""
@@ -303,22 +356,18 @@ class DriveView:
 
     async def delete(self, item: Item, expected: Expected | None) -> None:
         """Remove an item into the bin. It is only hidden if the program may not delete, or is saving a new version."""
-        makes_way = item.kind is Kind.FILE and self._saves.makes_way(item.key, None, self.began)
-        versions = (await self._view.sight.contents.look_up(item.key)).versions
-        await self._remove(item, expected, only_hide=makes_way)
-        if item.kind is Kind.FILE and not makes_way:
-            self._saves.note_deleted(item.key, frozenset(one.dot for one in versions), self.began)
-        await self._left(item.key)
-
-    async def _remove(self, item: Item, expected: Expected | None, *, only_hide: bool) -> None:
         sight, is_folder = self._view.sight, item.kind is Kind.FOLDER
+        steps_aside = not is_folder and self._saves.makes_way(item.key, None, self.began)
         await self.check_removal(item.key, as_folder=is_folder)
-        if only_hide or self.guard.removal_right() is not Right.DELETE:
+        versions = (await sight.contents.look_up(item.key)).versions
+        if steps_aside or self.guard.removal_right() is not Right.DELETE:
             await hide(sight, item.key, expected, recursive=is_folder)
         else:
             await sight.check_not_lockable(item.key)
             await remove(sight.connection, item.key, version=None, recursive=is_folder, expected=expected)
-        await self._view.refresh()
+        if not is_folder and not steps_aside:
+            self._saves.note_deleted(item.key, frozenset(one.dot for one in versions), self.began)
+        await self._left(item.key)
 
     async def _drop(self, placeholder: VersionEntry) -> None:
         def decide(now: KeyView) -> Edit:

@@ -5,7 +5,9 @@ A program learns no cap, and not how many bytes were new: that would tell it wha
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import AsyncIterable, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import TypeVar, Unpack
 
@@ -27,7 +29,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import check_new_key, nothing_under, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
-from capsa.errors import SurpriseError, UsageError
+from capsa.errors import NotFoundError, SurpriseError, UsageError
 from capsa.runtime import in_parallel
 
 _Stored = TypeVar("_Stored", StoredFile, CopiedFile)
@@ -94,7 +96,7 @@ class FileView:
         **options: Unpack[PutArguments],
     ) -> StoredFile:
         """Store a file."""
-        await self.check_write(key, options)
+        await self.check_write(key := await self._stored_as(key), options)
         if self._program is not None and not isinstance(data, bytes):
             data = self._program[0].while_valid(data)
         return self._told(await self._client.write(key, data, modified=modified, expected=expected, **options))
@@ -106,12 +108,19 @@ class FileView:
         allowed, refused = [], list[StoredFile | FailedFile]()
         for file in files:
             try:
-                await self.check_write(file.key, options)
-                allowed.append(file)
+                await self.check_write(key := await self._stored_as(file.key), options)
+                allowed.append(replace(file, key=key))
             except (DeniedError, UsageError) as error:
                 refused.append(FailedFile(file.key, error))
         stored = await self._client.write_several(allowed, **options)
         return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
+
+    async def _stored_as(self, key: str) -> str:
+        """Return the key under which a reader finds this name: S3 and disks may have stored another normal form."""
+        if not unicodedata.is_normalized("NFC", key):
+            with suppress(NotFoundError):
+                return (await self._client.look_up(key)).key
+        return key
 
     async def check_write(self, key: str, options: PutArguments) -> None:
         """Raise why a program may not store a file so."""
@@ -188,6 +197,14 @@ class FileView:
         return await self._client.remove(key, version=version, recursive=recursive, expected=expected)
 
 
+def hiding(sight: Sight, view: KeyView) -> Edit:
+    """Return the edit that sets a marker on a key, unless it shows nothing."""
+    if view.current is None:
+        return Edit()
+    now_ns = int(sight.connection.clock.now() * 1e9)
+    return Edit(marker=Marker(view.key, UNPLACED, 0, sight.files.recorder.new_claim(), now_ns))
+
+
 async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
     """Set markers on a file or on the files in a folder; the settings of that stay."""
     connection, files = sight.connection, sight.files
@@ -195,8 +212,7 @@ async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: 
     def decide(view: KeyView) -> Edit:
         if expected is not None and not expected(None if view.current is None else version_id(view.current)):
             raise SurpriseError(key)
-        marker = Marker(view.key, UNPLACED, 0, files.recorder.new_claim(), int(connection.clock.now() * 1e9))
-        return Edit(marker=marker) if view.current else Edit()
+        return hiding(sight, view)
 
     async def hide_one(one: str) -> RemovedFile:
         await connection.commits.submit(files.catalog, Change(one, decide, has_condition=expected is not None))

@@ -23,6 +23,8 @@ from capsa.core.control.commands import (
     Keep,
     Kept,
     PutsStale,
+    Stage,
+    Staged,
     StalePuts,
 )
 from capsa.core.copies.redundancy import Redundancy
@@ -85,6 +87,19 @@ class Signer:
         self._key = key
         self._network = network
         self._home = home
+
+    async def stage(self, claims: Sequence[OpenClaim]) -> bool:
+        """Have another node take the unsigned blocks of claims that want copies; return whether all were taken.
+
+        A holder deletes unclaimed blocks as soon as their put is given up, but keeps claimed ones in its bin. So an
+        upload that is refused without a holder asks this first. A single block cannot have arrived in part.
+        """
+        wanting = [claim for claim in claims if claim.copies]
+        blocks = dict.fromkeys(block for claim in wanting for block, _ in claim.unsigned)
+        for some in batched(blocks, LIST_MAX) if len(blocks) > 1 else ():
+            if not (await self._link.ask(Stage(wanting[0].id, wanting[0].copies, tuple(some)), Staged)).complete:
+                return False
+        return True
 
     async def commit_all(self, claims: Sequence[OpenClaim], *, wait: bool = True) -> None:
         """Claim the unsigned blocks of many claims, which the home holds. Without `wait` it copies them afterwards."""

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, Recorder
+from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, NoHolderError, Recorder, is_alone
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
 from capsa.core.catalog.lookup import KeyStatus
@@ -20,7 +20,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
-from capsa.errors import BusyError, CapsaError, RefusedError, UnreachableError
+from capsa.errors import BusyError, CapsaError, RefusedError
 
 VERSIONS_MAX: Final = 8192
 """Versions that one head removes."""
@@ -54,6 +54,11 @@ class Change(Struct, frozen=True):
     arrival: Arrival | None = None
     has_condition: bool = False
     needs_holder: bool = False
+
+    @property
+    def is_promised(self) -> bool:
+        """Whether it must not be visible before another node has it."""
+        return self.needs_holder and self.arrival is not None and self.arrival.entry.copies > 0
 
 
 class Changed(Struct, frozen=True):
@@ -93,12 +98,28 @@ class ChangeSet:
                 return self._tried, None
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.key in self._tried]
-            return self._tried, await transaction.publish(cargo=cargo(accepted), more_follow=more_follow)
+            needs_holder = any(change.is_promised for change in accepted)
+            spread = await transaction.publish(
+                cargo=cargo(accepted), more_follow=more_follow, needs_holder=needs_holder
+            )
+            return self._tried, spread
 
-        changed, spread = await self._recorder.transact(record)
+        try:
+            changed, spread = await self._recorder.transact(record)
+        except NoHolderError:  # the other changes, such as removals, get a head of their own
+            promised = (change.key for change in self._changes if change.is_promised and change.key in self._tried)
+            self.refused |= {key: NoHolderError(key) for key in promised}
+            self._tried = {}
+            changed, spread = await self._recorder.transact(record)
         if spread is None:
             return changed
         return {key: replace(one, known_by=spread.known_by, withheld=spread.withheld) for key, one in changed.items()}
+
+    async def add_to(self, transaction: CatalogTransaction) -> None:
+        """Add all changes to the head of another operation, or raise why one of them is refused."""
+        await self._add_all(transaction, self._changes, await _look_up(transaction.before, self._changes))
+        for error in self.refused.values():
+            raise error
 
     async def _add_all(
         self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, KeyStatus]
@@ -135,6 +156,8 @@ def _decide(transaction: CatalogTransaction, change: Change, status: KeyStatus, 
     if change.has_condition:
         before.check_whole(CONDITION_UNKNOWN)
     edit = change.decide(view)
+    if change.needs_holder and change.arrival and is_alone(change.arrival.entry.copies, change.arrival.claim.durable):
+        raise NoHolderError(change.key)
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
     if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):
         raise ClashError(change.key, other)
@@ -177,18 +200,6 @@ def _is_in(changed: Changed, view: KeyView) -> bool:
     if changed.edit.marker is not None:
         return changed.edit.marker in view.markers
     return not {*changed.edit.ended} & {*view.versions, *view.markers}
-
-
-class NoHolderError(UnreachableError):
-    """No other node has a new file, or its name."""
-
-    def __init__(self, key: str) -> None:
-        super().__init__(f"No other computer took {key}: they are off, or full.", "'capsa status' says which.")
-
-
-def is_alone(others_wanted: int, durable: int) -> bool:
-    """Whether a file that wants copies on other nodes would be lost with this computer; `durable` counts its own."""
-    return others_wanted > 0 and durable < 2
 
 
 class ClashError(RefusedError):

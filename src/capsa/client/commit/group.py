@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
-from capsa.client.commit.changes import Arrival, Change, Changed, ChangeSet, NoHolderError, is_alone
+from capsa.client.commit.changes import Arrival, Change, Changed, ChangeSet
 from capsa.client.commit.writer import Catalog
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import flat_task_group
@@ -95,9 +95,6 @@ class Group:
             await _Cargo(self._catalog, claimed_first).claim()
         except CapsaError as error:  # removals go on: they may be what makes room
             self._outcomes |= {one.entry.key: error for one in claimed_first}
-        for change in self._undecided():
-            if change.arrival and _lacks_holder(change, change.arrival.claim.durable):
-                self._outcomes[change.key] = NoHolderError(change.key)
         if not (changes := self._undecided()):
             return
         commit = ChangeSet(self._recorder, changes)
@@ -114,14 +111,9 @@ class Group:
 
     def _conclude(self, change: Change, changed: Changed) -> None:
         if change.arrival and changed.known_by is None:  # the node went away before it could say who has the head
-            changed = replace(changed, known_by=1)
+            changed = replace(changed, known_by=2 if change.is_promised else 1)
         copies, known_by = self._recorder.owner.copies, changed.known_by
-        alone = copies > 0 and _lacks_holder(change, known_by or 1)
-        self._outcomes[change.key] = NoHolderError(change.key) if alone else changed
+        self._outcomes[change.key] = changed
         if known_by is not None and self.has_all_copies is None:
             counts = (one.arrival.claim.durable for one in self._changes if one.arrival)
             self.has_all_copies = min((known_by, *counts)) > copies
-
-
-def _lacks_holder(change: Change, copies: int) -> bool:
-    return change.needs_holder and change.arrival is not None and is_alone(change.arrival.entry.copies, copies)

@@ -45,7 +45,15 @@ from capsa.core.control.packs import Forms
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
-from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError, UnknownKindError
+from capsa.errors import (
+    CapsaError,
+    DeadlineError,
+    IntegrityError,
+    LostConnectionError,
+    NoSpaceError,
+    UnknownKindError,
+    UnreachableError,
+)
 from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy
 
@@ -88,6 +96,18 @@ class HeadSpread(Struct, frozen=True):
 
     known_by: int
     withheld: bool
+
+
+class NoHolderError(UnreachableError):
+    """No other node has a new file, or its name."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(f"No other computer took {key}: they are off, or full.", "'capsa status' says which.")
+
+
+def is_alone(others_wanted: int, durable: int) -> bool:
+    """Whether a file that wants copies on other nodes would be lost with this computer; `durable` counts its own."""
+    return others_wanted > 0 and durable < 2
 
 
 class Cargo(Protocol):
@@ -143,6 +163,19 @@ class Recorder:
         """Copy what is left of damaged catalogs of revoked devices now, as each transaction does first."""
         if (await self.contents()).partial:
             await self.transact(lambda _: asyncio.sleep(0))
+
+    async def supersede(self, pages: Sequence[ClaimId]) -> None:
+        """Publish the unchanged catalog in place of a withdrawn head, and release the claims of that head's `pages`.
+
+        Call it within the transaction of the withdrawn head. If it fails, the next head has the same effect.
+        """
+
+        async def publish(transaction: CatalogTransaction) -> None:
+            transaction.ended += pages
+            await transaction.merge([])
+
+        with suppress(CapsaError):
+            await self._once(publish)
 
     async def _once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         salvage = Salvage()
@@ -296,6 +329,7 @@ class CatalogTransaction:
         renewing: bool = False,
         cargo: Cargo | None = None,
         more_follow: bool = False,
+        needs_holder: bool = False,
     ) -> HeadSpread | None:
         """Publish the new head, unless it has no entries. The claims of its versions then count as recorded.
 
@@ -304,7 +338,8 @@ class CatalogTransaction:
         new ones (`capsa.client.commit.folds`).
 
         Raises `IncompleteError` if the catalog has gaps and an entry removes something, unless this is only `renewing`
-        what this device wrote itself.
+        what this device wrote itself. If it `needs_holder` and the owner wants copies, the catalog changes only once
+        another node has the head and its new pages; otherwise `NoHolderError` is raised.
         """
         if not self.entries:
             return None
@@ -319,7 +354,8 @@ class CatalogTransaction:
         # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
         await self._recorder.retire(self._retired)
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
-        return await self._publish(shares, records, cargo=cargo, more_follow=more_follow)
+        needs_holder = needs_holder and self._recorder.owner.copies > 0
+        return await self._publish(shares, records, cargo=cargo, more_follow=more_follow, needs_holder=needs_holder)
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.
@@ -349,12 +385,16 @@ class CatalogTransaction:
         may_use_reserve: bool = True,
         cargo: Cargo | None = None,
         more_follow: bool = False,
+        needs_holder: bool = False,
     ) -> HeadSpread:
         recorder, owner, entries, superseded = self._recorder, self._recorder.owner, self.entries, self._superseded
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
         written = [*records.written, *update.pages]
         copies = await self._recorder.store_pages(written, may_use_reserve=may_use_reserve, cargo=cargo)
+        if needs_holder and is_alone(owner.copies, copies):
+            await recorder.release([page.claim for page in written])
+            raise NoHolderError(entries[0].key)
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(self.ended)
         if complete:  # else others may fall back to an earlier head
@@ -375,15 +415,25 @@ class CatalogTransaction:
             written=tuple(page.claim for page in written),
             replaced=tuple(replaced),
             folds=tuple(folds),
+            needs_holder=needs_holder,
         )
-        # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would be
-        # the older one, and its entries would be reported as stored, but be in no catalog.
-        published = await recorder.link.ask_on(self._session, publish, HeadPublished)
+        published = await self._hand_over(publish)
         recorder.link.on_recorded(owner.keys)
         recorder.link.on_entries(entries)
         recorder.follow(update)
         known = 1 + published.members
         return HeadSpread(known if complete else min(copies, known), published.withheld)
+
+    async def _hand_over(self, request: PublishHead) -> HeadPublished:
+        try:
+            # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would
+            # be the older one, and its entries would be reported as stored, but be in no catalog.
+            return await self._recorder.link.ask_on(self._session, request, HeadPublished)
+        except CapsaError as error:
+            if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError):
+                raise
+            await self._recorder.supersede([ClaimId(claim) for claim in request.written])
+            raise (NoHolderError(self.entries[0].key) if isinstance(error, UnreachableError) else error) from None
 
     def _can_wait(self, replaced: Sequence[ClaimId]) -> bool:
         """Whether the node would remember these pages, and they are too few for a release of their own."""

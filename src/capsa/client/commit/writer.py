@@ -54,6 +54,8 @@ class Catalog:
         self._out_of_reach: set[ClaimId] = set()
         """Those of the versions that were given up which a node that is offline may still have."""
         self._expected: dict[str, Expected] = {}
+        self.needs_holder = False
+        """Whether the changes of `put` are refused unless another node has them."""
         self._under_replicated: dict[ClaimId, VersionCopies] = {}
         """The versions that `prove` found to lack copies, until they are reported."""
 
@@ -122,7 +124,7 @@ class Catalog:
                 out_of_reach=self._out_of_reach,
             )
 
-        return Change(key, decide, arrival, has_condition=expected is not None)
+        return Change(key, decide, arrival, has_condition=expected is not None, needs_holder=self.needs_holder)
 
     async def add(self, changes: Sequence[Change]) -> list[tuple[Stored, VersionEntry | None]]:
         """Commit versions whose claims are signed; return in order the outcome of each, and its entry unless it failed.

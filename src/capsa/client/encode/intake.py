@@ -13,9 +13,11 @@ from typing import Final, TypeAlias
 
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
 from capsa.client.commit.changes import Arrival
+from capsa.client.commit.recorder import NoHolderError
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
@@ -202,7 +204,10 @@ class Intake:
         return self._arrival(folder_root(metadata, self._room.shape))
 
     async def file(self, content: Content, mtime_ns: int) -> Arrival:
-        """Return a file with this content. Of a very large one, all blocks but the root page are claimed."""
+        """Return a file with this content; `NoHolderError` if it wants copies, and no other node takes its chunks.
+
+        The blocks of a very large one are claimed.
+        """
         name, shape, to = last_part(self._to.key), self._room.shape, self._to
         media_type = media_type_of(name, content.head or content.inline)
         metadata = Metadata(name_on_page(name), media_type, mtime_ns, FILE_MODE)
@@ -210,13 +215,17 @@ class Intake:
             return self._arrival(inline_root(metadata, content.inline, shape))
         await self.open()
         root, pages = await self._workers.run(Lane.CIPHER, self._tree, content, metadata)
-        await keep_small(self._link, to.claim, to.copies, map(Block.of, pages))
         claim = OpenClaim(to.claim, to.copies, to.retain_until)
         claim.unsigned += [(chunk.id, sealed_size(chunk.length)) for chunk in content.chunks]
         claim.unsigned += [Block.of(page).sized for page in pages]
+        arrival = self._arrival(root, claim, len(content.chunks) + len(pages))
+        assert arrival.root is not None
+        await keep_small(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
+        if not await self._signer.stage([claim]):
+            raise NoHolderError(to.key)
         if len(claim.unsigned) >= PART_BLOCKS_MAX:  # now, so that the writes of others do not wait for it
             await self._signer.commit_all([claim])
-        return self._arrival(root, claim, len(content.chunks) + len(pages))
+        return replace(arrival, root=None)
 
     def _tree(self, content: Content, metadata: Metadata) -> tuple[Root, list[SealedPage]]:
         tree = TreeBuilder(self._to.secret, shape=self._room.shape)

@@ -357,7 +357,8 @@ class _Batch:
             claim.add_new(piece, name)
         await claim.add_tree(tree, packer)
         self._progress(sum(len(plain) for plain, _, _ in chunks))
-        await claim.claim_above()
+        if not self._options.upload:
+            await claim.claim_above()
         if not self._options.local_copy:
             await self._writer.shedder.make_room(claim, claim.open.id)
 

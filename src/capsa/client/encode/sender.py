@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
@@ -22,6 +23,7 @@ from capsa.client.scan.sources import Fingerprint, Source
 from capsa.core.batches import MEASURED_SECONDS, batch_at
 from capsa.core.catalog.entries import Packing
 from capsa.core.catalog.notes import describe, with_packing
+from capsa.core.claims import PART_BLOCKS_MAX
 from capsa.core.encryption import sealed_size
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import Shape
@@ -232,6 +234,7 @@ class Sender:
                 wait=options.wait,
                 spread=spread,
                 ask_first=task.opening.job.repeatable,
+                part_blocks=sys.maxsize if options.upload else PART_BLOCKS_MAX,
                 per_message=self._per_message,
             ) as upload:
                 shed = None if options.local_copy else partial(self._shedder.make_room, upload, task.opening.claim)

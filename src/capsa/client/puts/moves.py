@@ -6,8 +6,8 @@ would release the blocks of the new key. A file is added and taken away by one h
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Sequence
-from typing import Final
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -17,9 +17,9 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
-from capsa.client.commit.changes import CONDITION_UNKNOWN, Arrival, NoHolderError, is_alone
+from capsa.client.commit.changes import CONDITION_UNKNOWN, Arrival
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, Recorder
+from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, NoHolderError, Recorder, is_alone
 from capsa.client.copies.counts import ask_copies
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.files.blocks import BlockInfo, blocks_of
@@ -66,6 +66,9 @@ VERSIONS_MAX: Final = 1000
 """Versions that are recorded together; a key that has more takes several heads."""
 _TRIES: Final = 3
 _NOT_NOW: Final = "Nothing can be moved now"
+
+MakeWay: TypeAlias = Callable[[CatalogTransaction], Awaitable[None]]
+"""Adds to a head the entries that take away what the target of a route holds."""
 
 
 class Moved(Struct, frozen=True):
@@ -131,33 +134,37 @@ class Mover:
 
     async def _check_merge(self, contents: Contents, route: Route, is_folder: bool) -> None:
         below = KeyRange.under(route.target + SEPARATOR)
-        if route.source == route.target or (is_folder and route.merge) or not await contents.views(below, 1):
+        may_exist = route.source == route.target or route.replaces or (is_folder and route.merge)
+        if may_exist or not await contents.views(below, 1):
             return
         into = f"Write {route.target}/ to put it into that folder"
         merging = ", or --merge to join the two, as after an interruption." if is_folder else "."
         raise RefusedError(f"{route.source} cannot be {route.done}: the folder {route.target} exists.", into + merging)
 
-    async def carry(self, route: Route, expected: Expected | None = None) -> AsyncIterator[Moved]:
+    async def carry(
+        self, route: Route, expected: Expected | None = None, make_way: MakeWay | None = None
+    ) -> AsyncIterator[Moved]:
         """Copy or move all files of a route; yield each once it is durable and recorded, in the order of keys.
 
         Raises as `check` before anything is changed, and `SurpriseError` unless the target key holds what is
-        `expected`. After a later error, or a crash, each file is under one of its two names.
+        `expected`. After a later error, or a crash, each file is under one of its two names. A route that `replaces`
+        its target needs `make_way`.
         """
         await self.check(route)
-        done = False
-        for keys in _ranges(route):
-            rest, begun = keys, 0
-            while found := await self._carry_next(route, rest, expected, begun=bool(begun)):
-                steps, carried, known_by, whole = found
-                if not whole:
-                    begun += len(carried)
-                    continue
-                if route.move:
-                    await self._journal.forget([step.source for step in steps])
-                for moved in await self._outcomes(steps, carried, known_by):
-                    done = True
-                    yield replace(moved, versions=moved.versions + begun)
-                rest, begun = rest.after(steps[-1].source), 0
+        done, rest, begun = False, _ranges(route), 0
+        while found := await self._carry_next(route, rest, expected, make_way, begun=bool(begun)):
+            steps, carried, known_by, whole = found
+            if carried:  # once a part is visible, the rest must follow, even if the holders have gone
+                route, make_way = replace(route, needs_holder=False, replaces=False), None
+            if not whole:
+                begun += len(carried)
+                continue
+            if route.move:
+                await self._journal.forget([step.source for step in steps])
+            for moved in await self._outcomes(steps, carried, known_by):
+                done = True
+                yield replace(moved, versions=moved.versions + begun)
+            rest, begun = [keys.after(steps[-1].source) for keys in rest], 0
         if not done:  # another command was first
             raise nothing_under(route.source)
 
@@ -185,9 +192,15 @@ class Mover:
         return _Carried(old, replace(new, copies=copies), OpenClaim(new.claim, copies, new.retain_until))
 
     async def _carry_next(
-        self, route: Route, keys: KeyRange, expected: Expected | None, *, begun: bool
+        self,
+        route: Route,
+        keys: Sequence[KeyRange],
+        expected: Expected | None,
+        make_way: MakeWay | None,
+        *,
+        begun: bool,
     ) -> tuple[list[Step], list[_Carried], int | None, bool] | None:
-        """Carry the first keys of a range with one head; None if it has none.
+        """Carry the first keys of some ranges with one head; None if they have none.
 
         Return also how many nodes know of them, and whether they are whole: else older versions of one key have moved,
         which is then `begun`.
@@ -216,7 +229,7 @@ class Mover:
                 await self._claim(route, carried)
                 if route.needs_holder and any(is_alone(one.new.copies, one.claim.durable) for one in carried):
                     raise NoHolderError(route.target)
-                return steps, carried, await self._record(route, steps, carried, expected), whole
+                return steps, carried, await self._record(route, steps, carried, expected, make_way), whole
             except CapsaError as error:
                 await self._recorder.signer.give_up(claims)
                 if not isinstance(error, ChangedError) or not left:
@@ -228,13 +241,12 @@ class Mover:
     ) -> list[Step]:
         present = [view for view in views if _has_something(route, view)]
         targets = [route.target_of(view.key) for view in present]
-        statuses = await contents.survey(targets)
-        steps, now = [], self._recorder.clock.now()
-        for view, key in zip(present, targets, strict=True):
-            status = statuses[key]
-            if expected is not None and key == route.target and not expected(_held(status)):
-                raise SurpriseError(key)
-            steps.append(plan_step(route, view, status, now))
+        statuses, now = await contents.survey(targets), self._recorder.clock.now()
+        if expected is not None and route.target in statuses and not expected(_held(statuses[route.target])):
+            raise SurpriseError(route.target)
+        if route.replaces:
+            statuses = {key: KeyStatus(KeyView.of(key, ())) for key in targets}
+        steps = [plan_step(route, view, statuses[key], now) for view, key in zip(present, targets, strict=True)]
         same = [
             (copied_version(route, view), step.there) for view, step in zip(present, steps, strict=True) if step.there
         ]
@@ -373,7 +385,12 @@ class Mover:
     # --- the catalog
 
     async def _record(
-        self, route: Route, steps: Sequence[Step], carried: Sequence[_Carried], expected: Expected | None
+        self,
+        route: Route,
+        steps: Sequence[Step],
+        carried: Sequence[_Carried],
+        expected: Expected | None,
+        make_way: MakeWay | None,
     ) -> int | None:
         """Publish the steps; return how many nodes know of them. `ChangedError` if their keys changed meanwhile."""
         if not any(step.carried or step.ended for step in steps):
@@ -392,18 +409,20 @@ class Mover:
             views = await before.look_up_all(step.source for step in steps)
             if _fitting(await self._plan(before, route, views.values(), expected))[0] != list(steps):
                 raise ChangedError(f"{route.source} changed while it was {route.done}.", "Run the command again.")
-            return await self._publish(transaction, route, steps, carried)
+            if make_way is not None:
+                await make_way(transaction)
+            for one in carried:
+                transaction.add_version(one.new)
+            if route.move:
+                await self._end_sources(transaction, route, steps, carried)
+            return await transaction.publish(needs_holder=route.needs_holder and any(one.new.copies for one in carried))
 
         published = await self._recorder.transact(record)
         return None if published is None else published.known_by
 
-    async def _publish(
+    async def _end_sources(
         self, transaction: CatalogTransaction, route: Route, steps: Sequence[Step], carried: Sequence[_Carried]
-    ) -> HeadSpread | None:
-        for one in carried:
-            transaction.add_version(one.new)
-        if not route.move:
-            return await transaction.publish()
+    ) -> None:
         for one in carried:
             formers = one.roots.keys() - (set() if one.shared else {one.new.root})
             transaction.add_removal(one.new.key, note_of(one.new.root, formers))
@@ -422,7 +441,6 @@ class Mover:
         await forget_folders(
             transaction, left.intersection(folders_around(emptied)), emptied, self._recorder.clock.now()
         )
-        return await transaction.publish()
 
     async def _outcomes(self, steps: Sequence[Step], carried: Sequence[_Carried], known_by: int | None) -> list[Moved]:
         by_claim = {one.old.claim: one for one in carried}
@@ -446,15 +464,16 @@ def _ranges(route: Route) -> list[KeyRange]:
     return KeyRange.of_folder(route.source)[: 1 if route.version else None]
 
 
-async def _first_views(contents: Contents, keys: KeyRange, limit: int, route: Route) -> list[KeyView]:
-    """Return the first keys of a range that have something to carry, up to about `limit` versions."""
-    cursor = UnionCursor(contents.roots.values(), keys)
+async def _first_views(contents: Contents, ranges: Sequence[KeyRange], limit: int, route: Route) -> list[KeyView]:
+    """Return the first keys of some ranges that have something to carry, up to about `limit` versions."""
     views: list[KeyView] = []
     count = 0
-    while count < limit and (view := await contents.drive(cursor.next_key())) is not None:
-        if _has_something(route, view):
-            views.append(view)
-            count += len(view.versions) + len(view.metadata) if route.move else 1
+    for keys in ranges:
+        cursor = UnionCursor(contents.roots.values(), keys)
+        while count < limit and (view := await contents.drive(cursor.next_key())) is not None:
+            if _has_something(route, view):
+                views.append(view)
+                count += len(view.versions) + len(view.metadata) if route.move else 1
     return views
 
 

@@ -18,6 +18,7 @@ from capsa.client.changes.detector import ChangeDetector, FileStatus, What
 from capsa.client.changes.plan import BatchPlan, PutRules
 from capsa.client.claim.journal import SeenFile
 from capsa.client.commit.changes import Change
+from capsa.client.commit.recorder import NoHolderError
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.pack_writer import PackWriter
 from capsa.client.encode.roots import RootReader
@@ -263,6 +264,9 @@ class PutPipeline:
         )
         if not drafts:
             return failed
+        if self._options.needs_holder and not await self._recorder.signer.stage([one.claim for one in drafts]):
+            await self._give_up(sent)
+            return failed + [Stored(one.key, error=NoHolderError(one.key)) for one in drafts]
         try:
             await self._claim(drafts)
             added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
@@ -271,6 +275,7 @@ class PutPipeline:
         except NoSpaceError:
             await self._give_up(sent)
             raise
+        await self._give_up([draft for draft, (stored, _) in added if isinstance(stored.error, NoHolderError)])
         return failed + [_outcome(draft, stored) for draft, (stored, _) in added]
 
     def _change_of(self, draft: Draft) -> Change:

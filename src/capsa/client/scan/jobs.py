@@ -69,7 +69,8 @@ class PutOptions(Struct, frozen=True):
     seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
     Without `local_copy`, content leaves the home's store once its `copies` are proven, and the put waits for them
     (`capsa.client.encode.shedder`). What is `movable` is packed once the owner's computers can read that, and may be
-    packed anew unasked, which ends its caps.
+    packed anew unasked, which ends its caps. A file that `needs_holder` is refused unless another node takes it. An
+    `upload` may be cut off and is never continued, so none of its blocks is claimed before the last one has arrived.
     """
 
     copies: int | None = None
@@ -81,6 +82,8 @@ class PutOptions(Struct, frozen=True):
     retain_slack: int = 0
     local_copy: bool = True
     movable: bool = False
+    needs_holder: bool = False
+    upload: bool = False
 
 
 class StoragePolicy(Struct, frozen=True):

@@ -31,7 +31,8 @@ class Route(Struct, frozen=True):
 
     With `new_version`, a file becomes the newest version of a key that holds other bytes. With `merge`, the target may
     be a folder that exists. `version` is the one to copy of a single file, by default the current one. If it
-    `needs_holder`, a file that wants copies is not recorded unless another node has it.
+    `needs_holder`, nothing changes unless another node has the first head and its files. If it `replaces` the target,
+    that head also takes away all that the target holds.
     """
 
     source: str
@@ -41,6 +42,7 @@ class Route(Struct, frozen=True):
     merge: bool = False
     version: VersionEntry | None = None
     needs_holder: bool = False
+    replaces: bool = False
 
     @property
     def done(self) -> str:

@@ -184,6 +184,25 @@ class Committed(Message, frozen=True, array_like=True):
     durable: Counts
 
 
+class Stage(Message, frozen=True, array_like=True):
+    """Make sure that another node has each of these blocks, before they are claimed. The reply is `Staged`.
+
+    Blocks that no other node has are sent to `copies` nodes, pending under the `claim`.
+    """
+
+    code = 293
+    claim: Claim16
+    copies: Count
+    ids: Ids
+
+
+class Staged(Message, frozen=True, array_like=True):
+    """Whether each block is on another node, by that node's word."""
+
+    code = 294
+    complete: bool
+
+
 class ForgetPuts(Message, frozen=True, array_like=True):
     """Release the claim ids of these open puts, whose content turned out different. The reply is `Done`."""
 
@@ -319,7 +338,8 @@ class PublishHead(Message, frozen=True, array_like=True):
     `complete`: all of its pages have all wanted receipts. `written` are the claims of its new pages. `replaced`, unless
     it is complete, are those of pages that it no longer needs, but an older head may. The signed `releases` wait until
     another member has the head, so that no newest head names what they end; the only node of a network does not wait.
-    `folds` says what the head took over from catalogs of the owner's other devices.
+    `folds` says what the head took over from catalogs of the owner's other devices. A head that `needs_holder` is sent
+    first, and kept only if a member confirms it (`capsa.node.members.offers`); otherwise the reply is an error.
     """
 
     code = 117
@@ -330,6 +350,7 @@ class PublishHead(Message, frozen=True, array_like=True):
     written: PageClaims = ()
     replaced: PageClaims = ()
     folds: Annotated[tuple[Fold, ...], Meta(max_length=FOLDS_MAX)] = ()
+    needs_holder: bool = False
 
 
 class HeadPublished(Message, frozen=True, array_like=True):
@@ -481,6 +502,7 @@ _REPLIES: Replies = {
     Offer: Wanted,
     Keep: Kept,
     Commit: Committed,
+    Stage: Staged,
     ForgetPuts: Done,
     StalePuts: PutsStale,
     Recall: Recalled,

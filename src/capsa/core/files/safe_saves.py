@@ -22,6 +22,7 @@ _DRAFT: Final = re.compile(
     | /(?=[0-9]*[A-F])(?-i:[0-9A-F]{8})$           # Excel
     | \.sb-[0-9a-f]{8}-\w+(/[^/]+)?$               # programs of macOS, which make a folder for it
     | /\.goutputstream-\w+$ | ___jb_tmp___$        # GNOME, JetBrains
+    | \.(tacitpart|filepart|partial)$              # FolderSync, WinSCP, rclone
     """,
     re.IGNORECASE | re.VERBOSE,
 )
@@ -80,5 +81,10 @@ def _remember(last: dict[str, T], key: str, value: T) -> None:
         del last[next(iter(last))]
 
 
+def is_draft(key: str) -> bool:
+    """Whether a file has a name that programs use while they write it."""
+    return bool(_DRAFT.search(SEPARATOR + key))
+
+
 def _is_temporary(key: str) -> bool:
-    return bool(_DRAFT.search(SEPARATOR + key) or _ASIDE.search(key))
+    return is_draft(key) or bool(_ASIDE.search(key))

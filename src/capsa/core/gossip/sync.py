@@ -45,6 +45,11 @@ def within(name: bytes, shard: int, shards: int) -> bool:
     return int.from_bytes(name[:2], "big") % shards == shard
 
 
+def asking_back(news: Sync, head: Head) -> Sync:
+    """Return news with the narrowest shard that has a head. The reply then has that head if the peer has kept it."""
+    return replace(news, shard=int.from_bytes(head.digest[:2], "big"), shards=_SHARDS_MAX)
+
+
 class GossipList:
     """All that a node keeps, sorted by name, with sums by which two nodes find out where they differ.
 

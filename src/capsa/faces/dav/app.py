@@ -7,27 +7,29 @@ import socket
 import ssl
 from collections.abc import Collection
 from email.utils import formatdate
-from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
-from wsgidav.dav_error import DAVError
 
 from capsa import errors
 from capsa.api.home.settings import settings_or_defaults
+from capsa.api.runtime import SystemEntropy
 from capsa.api.view.door import Door
 from capsa.core.access import DeniedError
 from capsa.core.catalog.histories import RetainedError
 from capsa.errors import CapsaError
+from capsa.faces.dav.call import Call, Share
 from capsa.faces.dav.locks import Locks
-from capsa.faces.dav.methods import METHODS, Call, Share
+from capsa.faces.dav.methods import METHODS
+from capsa.faces.dav.properties import XML, document
 from capsa.faces.dav.requests import DavError
 from capsa.faces.dav.scratch import Scratch
 from capsa.faces.http.access import find_key
 from capsa.faces.http.serving import answer
+from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _ALLOWED: Final = {"allow": ", ".join(("OPTIONS", *METHODS))}
@@ -51,6 +53,8 @@ _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (errors.NoSpaceError, 507),
 )
 """The first that fits. A block that is not found is a 500: a 404 would say that the file was deleted."""
+_MISSING_TO_FINDER: Final = (500, 503)
+"""macOS reports these as "no such file" (`translate_status_to_error` in webdavfs), but 424 as "resource busy"."""
 
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
@@ -63,19 +67,19 @@ class DavApp:
     """Answers WebDAV for a door; `hosts` are names of web servers that pass requests on."""
 
     def __init__(self, door: Door, hosts: Collection[str] = ()) -> None:
-        self._share = Share(door, hosts, int(door.clock.now()), Locks(), Scratch())
+        self._share = Share(door, hosts, int(door.clock.now()), Locks(loop_time, SystemEntropy()), Scratch())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
         try:
             response = await self._answer(request)
-        except DAVError as error:
-            response = _verdict(error)
         except CapsaError as error:
             response = _refusal(error)
         except Exception:  # noqa: BLE001 - the log has it, and the node goes on
             _log.exception("a request of WebDAV failed")
             response = PlainTextResponse("Something went wrong in the node. Its log says what.\n", 500)
+        if response.status_code in _MISSING_TO_FINDER and "WebDAVFS/" in request.headers.get("user-agent", ""):
+            response.status_code = 424
         response.headers.update(_HEADERS_BY_STATUS.get(response.status_code, {}))
         response.headers["date"] = formatdate(self._share.door.clock.now(), usegmt=True)
         response.headers["x-content-type-options"] = "nosniff"
@@ -100,17 +104,9 @@ class DavApp:
         return await method(await Call(request, await self._share.door.drive(key), self._share).looked_up())
 
 
-def _verdict(error: DAVError) -> Response:
-    """Return a refusal of WsgiDAV, but not as its page."""
-    if error.value == 304:
-        return Response(status_code=304)
-    if error.err_condition:
-        return Response(error.err_condition.as_string(), error.value, media_type="application/xml; charset=utf-8")
-    reason = error.context_info if error.value != 404 else None
-    return PlainTextResponse(f"{reason or HTTPStatus(error.value).phrase}\n", error.value)
-
-
 def _refusal(error: CapsaError) -> Response:
+    if isinstance(error, DavError) and error.condition:
+        return Response(document("error", f"<D:{error.condition}/>"), error.status, media_type=XML)
     known = (status for kind, status in _STATUSES if isinstance(error, kind))
     status, hint = error.status if isinstance(error, DavError) else next(known, 500), error.hint
     if status == 500:

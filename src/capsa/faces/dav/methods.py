@@ -1,138 +1,78 @@
-"""The methods of WebDAV: each has the `judge` look at the request, and then does it."""
+"""The methods of WebDAV: each checks the program's rights, the request, its conditions and the locks, then acts."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from email.utils import formatdate
 from functools import partial
 from typing import Final
 from urllib.parse import quote
 
-from blake3 import blake3
-from msgspec import Struct
-from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 
-from capsa.api.view.door import Door
-from capsa.api.view.drive import DriveView, as_seen, properties_of
-from capsa.api.view.tree import Item
-from capsa.core.files.names import SEPARATOR
+from capsa.api.view.drive import as_seen, properties_of
+from capsa.core.files.names import lies_in
 from capsa.errors import ChangedError, NotFoundError, SurpriseError
-from capsa.faces.dav.judge import Judge
-from capsa.faces.dav.locks import Locks
-from capsa.faces.dav.properties import BEGIN, END, Facts, describe
+from capsa.faces.dav.call import Call, Share
+from capsa.faces.dav.documents import parse_lock, parse_patch, parse_wanted, read_body
+from capsa.faces.dav.locks import Lock
+from capsa.faces.dav.properties import (
+    BEGIN,
+    END,
+    XML,
+    Facts,
+    describe,
+    describe_locks,
+    describe_patch,
+    document,
+    etag_of,
+)
 from capsa.faces.dav.requests import (
     DavError,
-    Document,
     Promise,
+    choice_of,
+    cut_off,
     destination_of,
     href_of,
     mtime_of,
-    path_of,
-    read_document,
+    seconds_of,
 )
-from capsa.faces.dav.scratch import FILE_SIZE_MAX, Scratch, is_scratch
+from capsa.faces.dav.scratch import FILE_SIZE_MAX, is_scratch
 from capsa.faces.http.routes.files import LARGE_SIZE, content_headers, content_of, send_content
-from capsa.faces.http.strictness import CONDITIONS
-
-
-class Share(Struct, frozen=True):
-    """What all requests have in common. Folders without a time of their own have that when it was `opened`."""
-
-    door: Door
-    hosts: Collection[str]
-    opened: int
-    locks: Locks
-    scratch: Scratch
-
-
-class Call:
-    """One request, with what its path stands for once it was `looked_up`."""
-
-    def __init__(self, request: Request, drive: DriveView, share: Share) -> None:
-        self.request = request
-        self.drive = drive
-        self.share = share
-        self.path = path_of(request.scope["raw_path"])
-        self.key = ""
-        self.facts: Facts | None = None
-        self.known: dict[str, Facts | None] = {}
-
-    async def looked_up(self) -> Call:
-        """Find out what its path stands for; return this."""
-        self.key, self.facts = await self.look_up(self.path)
-        return self
-
-    async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
-        """Return the key of a path and what it holds; for a change, the folder that it lies in becomes known, too."""
-        key = await self.drive.key_of(path)
-        reads = self.request.method in ("GET", "HEAD", "PROPFIND")
-        for one in (key,) if reads else (key, key.rpartition(SEPARATOR)[0]):
-            if (data := self.share.scratch.files.get(one)) is not None and self.drive.guard.key.reaches(one):
-                self.known[one] = Facts(Item(one), False, self.share.opened, len(data), tag=blake3(data).hexdigest(16))
-            else:
-                item = await self.drive.find(one)
-                self.known[one] = None if item is None else Facts.of(item, self.share.opened)
-        return key, self.known[key]
-
-    async def judged(self, target: str | None = None) -> tuple[Judge, Response]:
-        """Return its judge, and the answer if it succeeds; raise `DAVError` if it must not."""
-        document = Document() if self.request.method == "PUT" else await read_document(self.request, _cut_off())
-        judge = Judge(self.share.locks, self.drive.guard.key.id, self.known)
-        return judge, judge.judge(self.request, self.key, document, target)
-
-    @property
-    def item(self) -> Item:
-        """Return what it is about, once it was judged to exist."""
-        assert self.facts is not None
-        return self.facts.item
-
-    @property
-    def is_scratch(self) -> bool:
-        """Whether it is about a file that is only in memory."""
-        return self.key in self.share.scratch.files
-
-    @property
-    def expected(self) -> Callable[[str | None], bool] | None:
-        """Return the check that its file is still the one for which its conditions held, if it has any."""
-        headers = self.request.headers
-        insists = any(name in headers for name in CONDITIONS) or "[" in headers.get("if", "")
-        if not insists or (self.facts and self.facts.is_folder):
-            return None
-        return as_seen(None if self.facts is None else self.facts.item)
-
-    def check_readable(self, *, inside: bool) -> None:
-        """Raise as `DriveView.check_readable`."""
-        self.drive.check_readable(None if self.facts is None else self.facts.item, inside=inside)
 
 
 async def get(call: Call) -> Response:
     call.check_readable(inside=True)
-    if (facts := call.facts) is not None and facts.is_folder:
+    if (facts := call.existing).is_folder:
         return PlainTextResponse("This is a folder of capsa. Open its address in a program that speaks WebDAV.\n")
-    await call.judged()
-    assert facts is not None
-    headers = content_headers(facts.item.name.decode(errors="replace"), facts.media_type, download=False)
-    headers |= {"etag": f'"{facts.tag}"', "last-modified": formatdate(facts.modified, usegmt=True)}
+    await call.check_conditions()
+    current = await call.validators()
+    assert current is not None and facts.etag is not None
+    known = {"etag": facts.etag, "last-modified": formatdate(facts.modified, usegmt=True)}
+    if call.conditions.is_known(current):
+        return Response(status_code=304, headers=known)
+    headers = content_headers(facts.item.name.decode(errors="replace"), facts.media_type, download=False) | known
     if (version := facts.item.version) is None:
         return Response(call.share.scratch.files.get(call.key, b""), headers=headers)
-    return await send_content(call.request, facts.size, headers, partial(call.drive.open, version))
+    return await send_content(call.request, facts.size, current, headers, partial(call.drive.open, version))
 
 
 async def find_properties(call: Call) -> Response:
-    inside = call.request.headers.get("depth") == "1"
-    call.check_readable(inside=inside)
-    judge, _ = await call.judged()
-    facts, href = call.facts, href_of(call.path)
-    assert facts is not None
+    depth = choice_of(call.request, "depth", "infinity", "0", "1")
+    call.check_readable(inside=depth == "1")
+    wanted = parse_wanted(await read_body(call.request))
+    facts, href, locks = call.existing, href_of(call.path), call.share.locks
+    if depth == "infinity" and facts.is_folder:
+        raise DavError(403, "A folder is listed one level at a time.", condition="propfind-finite-depth")
+    await call.check_conditions()
 
     def told(one: Facts, at: str) -> str:
-        return describe(one, at, judge.wanted, judge.locks_on(one))
+        return describe(one, at, wanted, describe_locks(locks.covering(one.item.key), locks.now()))
 
-    if not (inside and facts.is_folder):
-        return Response(BEGIN + told(facts, href).encode() + END, 207, media_type="application/xml; charset=utf-8")
+    if depth == "0" or not facts.is_folder:
+        return Response(document("multistatus", told(facts, href)), 207, media_type=XML)
     first = await call.drive.children(call.key)  # before the status: a folder that cannot be read is an error
 
     async def pieces() -> AsyncIterator[bytes]:
@@ -146,77 +86,112 @@ async def find_properties(call: Call) -> Response:
             children = await call.drive.children(call.key, children.rest)
         yield END
 
-    return StreamingResponse(pieces(), 207, media_type="application/xml; charset=utf-8")
+    return StreamingResponse(pieces(), 207, media_type=XML)
 
 
 async def patch_properties(call: Call) -> Response:
     await call.drive.check_write(call.key, as_folder=call.facts is None or call.facts.is_folder)
-    judge, answer = await call.judged()
-    if (judge.changes or judge.mtime_ns is not None) and not call.is_scratch:
-        properties = {name: xml for name, xml in (properties_of(call.item) | judge.changes).items() if xml is not None}
-        await call.drive.describe(call.item, judge.mtime_ns, properties)
-    return answer
+    patch, facts = parse_patch(await read_body(call.request)), call.existing
+    await call.check_conditions()
+    call.check_unlocked(call.key, changes_name=False)
+    if not patch.refused and (patch.changes or patch.mtime_ns is not None) and not call.is_scratch:
+        properties = {name: xml for name, xml in (properties_of(facts.item) | patch.changes).items() if xml is not None}
+        await call.drive.describe(facts.item, patch.mtime_ns, properties)
+    response = describe_patch(facts, href_of(call.path), patch.names, patch.refused)
+    return Response(document("multistatus", response), 207, media_type=XML)
 
 
 async def put(call: Call) -> Response:
     request, promise, mtime_ns = call.request, Promise(call.request), mtime_of(call.request)
     await call.drive.check_write(call.key)
-    judge, answer = await call.judged()
-    pieces = content_of(request, _cut_off())
+    if "content-range" in request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
+        raise DavError(400, "A file cannot be stored in parts.")
+    if request.headers.get("content-encoding", "identity").lower() != "identity":
+        raise DavError(415, "The node does not unpack this Content-Encoding.")
+    if call.facts is not None and call.facts.is_folder:
+        raise DavError(405, "This is a folder.")
+    if (promise.length or 0) >= LARGE_SIZE:
+        await call.share.door.check_room(promise.length or 0)
+    await _check_storing(call)
+    answer, pieces = Response(status_code=201 if call.facts is None else 204), content_of(request, cut_off())
     if is_scratch(call.key):
         data = bytearray()
         async for piece in pieces:
             data += piece if len(data) <= FILE_SIZE_MAX else b""
         call.share.scratch.keep(call.key, bytes(data) if len(data) <= FILE_SIZE_MAX else b"")
         return answer
-    if (promise.length or 0) >= LARGE_SIZE:
-        await call.share.door.check_room(promise.length or 0)
-    with judge.writing(call.key):
+    expected = call.expected(call.key, call.facts)
+    with call.share.locks.writing(call.key):
         version = await call.drive.write(
-            call.key, pieces, mtime_ns=mtime_ns, expected=call.expected, observe=promise.observe, finish=promise.check
+            call.key, pieces, mtime_ns=mtime_ns, expected=expected, observe=promise.observe, finish=promise.check
         )
-    answer.headers["etag"] = f'"{Facts.of(Item(call.key, version), 0).tag}"'
+    answer.headers["etag"] = etag_of(version.digest)
     answer.headers.update({} if mtime_ns is None else {"x-oc-mtime": "accepted"})
     return answer
 
 
 async def make_folder(call: Call) -> Response:
-    if call.facts is None:  # else the answer is 405, also outside the key's folder: programs make each on their way
-        await call.drive.check_write(call.key, as_folder=True)
-    _, answer = await call.judged()
+    if call.facts is not None:  # also outside the key's folder: programs make each folder on their way
+        raise DavError(405, "This exists already.")
+    await call.drive.check_write(call.key, as_folder=True)
+    if await read_body(call.request):
+        raise DavError(415, "A request to make a folder can have no body.")
+    await _check_storing(call)
     await call.drive.make_folder(call.key, mtime_of(call.request))
-    return answer
+    return Response(status_code=201)
+
+
+async def _check_storing(call: Call) -> None:
+    """Raise why a request cannot create or overwrite its resource."""
+    if call.facts is None:
+        await call.check_folder_of(call.key)
+    await call.check_conditions()
+    call.check_unlocked(call.key, changes_name=call.facts is None)
 
 
 async def delete(call: Call) -> Response:
     await call.drive.check_removal(call.key, as_folder=call.facts is None or call.facts.is_folder)
-    judge, answer = await call.judged()
-    judge.check_unlocked(call.key)
-    if (stored := await call.drive.find(call.key) if call.is_scratch else call.item) is not None:
+    if (facts := call.existing).is_folder:
+        choice_of(call.request, "depth", "infinity")
+    await call.check_conditions()
+    call.check_unlocked(call.key, changes_name=True)
+    if (stored := await call.drive.find(call.key) if call.is_scratch else facts.item) is not None:
         async with _unless_gone(call):
-            await call.drive.delete(stored, None if call.is_scratch else call.expected)
+            await call.drive.delete(stored, None if call.is_scratch else call.expected(call.key, facts))
     _forget(call.share, call.key)
-    return answer
+    return Response(status_code=204)
 
 
 async def carry(call: Call) -> Response:
     """Copy or move."""
-    headers, drive, move = call.request.headers, call.drive, call.request.method == "MOVE"
+    drive, move = call.drive, call.request.method == "MOVE"
     target, found = await call.look_up(destination_of(call.request, call.share.hosts))
     call.check_readable(inside=True)
     await drive.check_write(target, as_folder=True)
-    await call.judged(target)
+    facts = call.existing
+    depths = ("infinity",) if move and facts.is_folder else ("infinity", "0")
+    is_shallow = choice_of(call.request, "depth", *depths) == "0" and facts.is_folder
+    may_overwrite = choice_of(call.request, "overwrite", "t", "f") == "t"
+    if lies_in(target, call.key):
+        raise DavError(403, "Nothing can be copied or moved onto itself, or into itself.")
+    await call.check_folder_of(target)
+    await call.check_conditions()
+    if found is not None and not may_overwrite:
+        raise DavError(412, "The destination exists.")
+    call.check_unlocked(target, changes_name=found is None or found.is_folder)
+    if move:
+        call.check_unlocked(call.key, changes_name=True)
     there = None if found is None or target in call.share.scratch.files else found.item
     if call.is_scratch:
         if not is_scratch(target):
             raise DavError(403, "A .DS_Store is not stored, and so cannot get another name.")
         call.share.scratch.keep(target, call.share.scratch.files.get(call.key, b""))
-    elif call.facts and call.facts.is_folder and headers.get("depth") == "0":
-        await drive.copy_empty(call.item, target, there)
+    elif is_shallow:
+        await drive.copy_empty(facts.item, target, there)
     else:
-        expected = as_seen(None) if headers.get("overwrite", "T").upper() == "F" else None
+        expected = call.expected(target, found) if may_overwrite else as_seen(None)
         async with _unless_gone(call):
-            await drive.carry(call.item, target, there, move=move, expected=expected)
+            await drive.carry(facts.item, target, there, move=move, expected=expected)
         call.share.scratch.files.pop(target, None)
     if move:
         _forget(call.share, call.key)
@@ -224,8 +199,15 @@ async def carry(call: Call) -> Response:
 
 
 async def lock(call: Call) -> Response:
-    await call.drive.check_write(call.key, as_folder=call.facts is not None and call.facts.is_folder)
-    _, answer = await call.judged()
+    is_folder, locks = call.facts is not None and call.facts.is_folder, call.share.locks
+    await call.drive.check_write(call.key, as_folder=is_folder)
+    if not (body := await read_body(call.request)):
+        return await _refresh(call)
+    is_exclusive, owner = parse_lock(body)
+    is_deep = choice_of(call.request, "depth", "infinity", "0") == "infinity"
+    await (_check_storing(call) if call.facts is None else call.check_conditions())
+    new = Lock(call.key, call.drive.guard.key.id, is_exclusive, is_deep, is_folder, owner)
+    locks.acquire(new, seconds_of(call.request))
     if call.facts is None and is_scratch(call.key):
         call.share.scratch.keep(call.key, b"")
     elif call.facts is None:  # RFC 4918, 7.3: the name is reserved by an empty file
@@ -233,15 +215,34 @@ async def lock(call: Call) -> Response:
             with suppress(SurpriseError):
                 await call.drive.write(call.key, _nothing(), expected=as_seen(None))
         except BaseException:
-            call.share.locks.release(answer.headers["lock-token"].strip("<>"))
+            locks.release(new)
             raise
-    return answer
+    return _lock_answer(call, new, 201 if call.facts is None else 200)
+
+
+async def _refresh(call: Call) -> Response:
+    await call.check_conditions()
+    if not (held := call.own_locks(call.key)):
+        raise DavError(412, "This request names no lock to refresh.", condition="lock-token-matches-request-uri")
+    call.share.locks.refresh(held[-1], seconds_of(call.request))
+    return _lock_answer(call, held[-1], 200)
+
+
+def _lock_answer(call: Call, held: Lock, status: int) -> Response:
+    body = document("prop", describe_locks([held], call.share.locks.now()))
+    return Response(body, status, {"lock-token": f"<{held.token}>"}, XML)
 
 
 async def unlock(call: Call) -> Response:
-    if call.facts is None:  # it may have been removed in another way
-        call.known[call.key] = Facts(Item(call.key), is_folder=False, modified=0)
-    return (await call.judged())[1]
+    """End a lock, also one whose file was removed in another way."""
+    if not (token := call.request.headers.get("lock-token", "").strip("<> ")):
+        raise DavError(400, "This request has no Lock-Token.")
+    if (held := next((one for one in call.share.locks.covering(call.key) if one.token == token), None)) is None:
+        raise DavError(409, "This has no lock with that token.", condition="lock-token-matches-request-uri")
+    if held.principal != call.drive.guard.key.id:
+        raise DavError(403, "This lock belongs to another key.")
+    call.share.locks.release(held)
+    return Response(status_code=204)
 
 
 METHODS: Final[dict[str, Callable[[Call], Awaitable[Response]]]] = {
@@ -275,10 +276,6 @@ def _forget(share: Share, key: str) -> None:
     share.locks.release_under(key)
     for one in [one for one in share.scratch.files if f"{one}/".startswith(f"{key}/")]:
         del share.scratch.files[one]
-
-
-def _cut_off() -> DavError:
-    return DavError(400, "The request was cut off, and nothing was stored.")
 
 
 async def _nothing() -> AsyncIterator[bytes]:

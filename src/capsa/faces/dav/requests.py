@@ -1,4 +1,4 @@
-"""Read a request of WebDAV: its paths, its times, its checksums, and its XML within bounds."""
+"""Read a request of WebDAV: its paths, its times and its checksums."""
 
 from __future__ import annotations
 
@@ -9,36 +9,31 @@ from collections.abc import Collection
 from typing import Final
 from urllib.parse import quote, unquote_to_bytes, urlsplit
 
-from msgspec import Struct
 from starlette.requests import Request
 
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import nearest_mtime
 from capsa.core.ids import Buffer
-from capsa.core.xml_reader import XmlError, XmlLimitError, XmlLimits, parse_xml
 from capsa.errors import CapsaError
 from capsa.faces.http.conditions import parse_date
-from capsa.faces.http.routes.files import content_of
 
-XML_SIZE_MAX: Final = 64 * 1024
-_XML_LIMITS: Final = XmlLimits(elements=1000, attributes=2000, depth=32, names_length=16 * 1024)
-"""Names are limited tightly, because a listing repeats them for each file."""
+_ORIGIN: Final = re.compile(r"\A(?:[A-Za-z][A-Za-z0-9+.-]*:)?//[^/]*")
+_TIMEOUT: Final = re.compile(r"\s*second-([0-9]{1,10})(?![0-9])", re.IGNORECASE)
 _UNIX_TIME: Final = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{0,9})[0-9]*)?")
 
 
 class DavError(CapsaError):
-    """A refusal with its status."""
+    """A refusal with its status, and maybe the name of the `condition` of RFC 4918 that failed."""
 
-    def __init__(self, status: int, message: str, hint: str = "") -> None:
+    def __init__(self, status: int, message: str, hint: str = "", *, condition: str = "") -> None:
         super().__init__(message, hint)
         self.status = status
+        self.condition = condition
 
 
-class Document(Struct, frozen=True):
-    """The body of a request, and the names of its elements if it is XML."""
-
-    data: bytes = b""
-    names: frozenset[str] = frozenset()
+def cut_off() -> DavError:
+    """Return the error for a request whose client left."""
+    return DavError(400, "The request was cut off, and nothing was stored.")
 
 
 def path_of(raw: bytes) -> bytes:
@@ -66,14 +61,31 @@ def destination_of(request: Request, hosts: Collection[str]) -> bytes:
         raise DavError(400, "This request has no Destination that can be read.") from None
     if url.hostname and url.hostname not in own and url.hostname not in hosts:
         raise DavError(502, "The Destination is another server.", "http_hosts in capsa.toml allows other names.")
-    return path_of((f"{url.path}?{url.query}" if url.query else url.path).encode("latin-1"))
+    return path_in(headers["destination"])
+
+
+def path_in(url: str) -> bytes:
+    """Return the path of a URL in a header. Programs leave `?` and `#` in names as they are."""
+    return path_of(_ORIGIN.sub("", url, count=1).encode("latin-1"))
+
+
+def seconds_of(request: Request) -> int:
+    """Return how long a lock is to last; 0 if the request leaves that open."""
+    return int(found[1]) if (found := _TIMEOUT.match(request.headers.get("timeout", ""))) else 0
+
+
+def choice_of(request: Request, header: str, *allowed: str) -> str:
+    """Return a header in lower case, which must be one of those `allowed`; the first is its default."""
+    if (value := request.headers.get(header, allowed[0]).strip().lower()) not in allowed:
+        raise DavError(400, f"The header {header} can be {' or '.join(allowed)} here.")
+    return value
 
 
 def parse_time(text: str) -> int | None:
     """Return the nanoseconds since 1970 that seconds or a date of HTTP stand for; None if it is neither."""
     if found := _UNIX_TIME.fullmatch(text.strip()):
         return nearest_mtime(int(found[1] + (found[2] or "").ljust(9, "0")))
-    return None if (date := parse_date(text)) is None else nearest_mtime(int(date.timestamp()) * 10**9)
+    return None if (date := parse_date(text)) is None else nearest_mtime(date * 10**9)
 
 
 def mtime_of(request: Request) -> int | None:
@@ -83,33 +95,6 @@ def mtime_of(request: Request) -> int | None:
     if (mtime_ns := parse_time(text)) is None:
         raise DavError(400, "X-OC-Mtime has no time.", "Give the seconds since 1970.")
     return mtime_ns
-
-
-async def read_document(request: Request, cut_off: CapsaError) -> Document:
-    """Return a small body; if it is meant as XML, that may have no DTD, and so no entities."""
-    data = bytearray()
-    too_long = DavError(413, f"This request can have {XML_SIZE_MAX:,} bytes.")
-    if int(request.headers.get("content-length", 0)) > XML_SIZE_MAX:
-        raise too_long
-    async for piece in content_of(request, cut_off):
-        data += piece
-        if len(data) > XML_SIZE_MAX:
-            raise too_long
-    if not data.strip():
-        return Document()
-    return Document(
-        bytes(data), _names_in(data) if request.method in ("PROPFIND", "PROPPATCH", "LOCK") else frozenset()
-    )
-
-
-def _names_in(data: bytearray) -> frozenset[str]:
-    """Return the names of all elements as `{namespace}name`. WsgiDAV parses only documents that pass here."""
-    try:
-        root = parse_xml(bytes(data), _XML_LIMITS)
-    except XmlError as error:
-        status = 413 if isinstance(error, XmlLimitError) else 400
-        raise DavError(status, f"The XML of this request cannot be used: {error}.") from None
-    return frozenset(f"{{{one.namespace}}}{one.name}" if one.namespace else one.name for one in root.walk())
 
 
 class Promise:

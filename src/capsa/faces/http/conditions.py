@@ -1,109 +1,113 @@
-"""Requests that insist on what is stored now (RFC 9110, 13): an ETag is the id of a version, in quotes."""
+"""Evaluate conditional requests and ranges (RFC 9110, 13 and 14), for the HTTP API, S3 and WebDAV alike."""
 
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime
+from collections.abc import Mapping
+from datetime import UTC
 from email.utils import parsedate_to_datetime
-from typing import Final
+from typing import Final, Self
 
 from msgspec import Struct
-from starlette.requests import Request
 
-from capsa.api.results import File
-from capsa.errors import UsageError
-from capsa.faces.http.strictness import SAFE_METHODS
-
-_TAG: Final = re.compile(r'\*|"[^"]*"')
 _ONE_RANGE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII | re.IGNORECASE)
 
 
+class Validators(Struct, frozen=True):
+    """What identifies the content that is stored now."""
+
+    etag: str | None
+    """With its quotes. A folder has none."""
+    modified: int
+    """In Unix seconds."""
+    is_date_strong: bool = False
+    """Whether no other content ever had this time under this name (RFC 9110, 8.8.2.2)."""
+    may_go_back: bool = False
+    """Whether clients that check only the date must notice an earlier time, as that of a restored version."""
+
+    def is_named(self, tags: frozenset[str]) -> bool:
+        """Whether a list of ETags means this content."""
+        return "*" in tags or self.etag in tags
+
+    def is_unmodified_since(self, date: int) -> bool:
+        """Whether a client with this date has this content."""
+        return self.is_date_strong and self.modified == date if self.may_go_back else self.modified <= date
+
+
 class Conditions(Struct, frozen=True):
-    """What `If-Match`, `If-None-Match`, `If-Unmodified-Since` and `If-Modified-Since` say; empty if not given.
+    """The four conditional headers; None for those that are missing, or that the RFC's precedence rules out."""
 
-    A date is left out where an ETag says the same more exactly (RFC 9110, 13.2.2).
-    """
+    match: frozenset[str] | None = None
+    none_match: frozenset[str] | None = None
+    unmodified_since: int | None = None
+    modified_since: int | None = None
 
-    match: frozenset[str] = frozenset()
-    none_match: frozenset[str] = frozenset()
-    unmodified_since: datetime | None = None
-    modified_since: datetime | None = None
+    @classmethod
+    def parse(cls, headers: Mapping[str, str], *, reads: bool, prefix: str = "") -> Self:
+        """Read headers whose names are in lower case and begin with `prefix`. Dates that are invalid are ignored."""
+        match, none_match = (parse_tags(headers.get(prefix + name)) for name in ("if-match", "if-none-match"))
+        return cls(
+            match,
+            none_match,
+            parse_date(headers.get(f"{prefix}if-unmodified-since")) if match is None else None,
+            parse_date(headers.get(f"{prefix}if-modified-since")) if reads and none_match is None else None,
+        )
 
     def __bool__(self) -> bool:
-        return bool(self.match or self.none_match or self.unmodified_since)
+        return self != _NONE
 
-    def hold(self, file: File | None) -> bool:
-        """Whether the request may go on where a key holds this file, or None."""
-        version = None if file is None else file.version
-        return self._is_meant(file) and not _names(self.none_match, version)
+    def is_expected(self, current: Validators | None) -> bool:
+        """Whether `If-Match` and `If-Unmodified-Since` hold; None stands for a name without content. Else 412."""
+        if self.match is not None:
+            return current is not None and current.is_named(self.match)
+        return current is None or self.unmodified_since is None or current.modified <= self.unmodified_since
 
-    def still_hold(self, seen: str | None, version: str | None) -> bool:
-        """Whether conditions that held for the version `seen` do so for the one that is there now."""
-        if self.unmodified_since is not None and version != seen:
+    def is_known(self, current: Validators | None) -> bool:
+        """Whether the client says that it has this content already. Then a read gets 304, and a change 412."""
+        if current is None:
             return False
-        return (not self.match or _names(self.match, version)) and not _names(self.none_match, version)
+        if self.none_match is not None:
+            return current.is_named(self.none_match)
+        return self.modified_since is not None and current.is_unmodified_since(self.modified_since)
 
-    def is_same(self, file: File) -> bool:
-        """Whether the sender has this file already."""
-        unmodified = self.modified_since is not None and not _is_later(file, self.modified_since)
-        return self._is_meant(file) and (unmodified or _names(self.none_match, file.version))
-
-    def _is_meant(self, file: File | None) -> bool:
-        if file is None:
-            return not self.match
-        if self.unmodified_since is not None:
-            return not _is_later(file, self.unmodified_since)
-        return not self.match or _names(self.match, file.version)
+    def allow_change(self, current: Validators | None) -> bool:
+        """Whether a request that changes something may go on."""
+        return self.is_expected(current) and not self.is_known(current)
 
 
-def conditions_of(request: Request) -> Conditions:
-    """Return the conditions of a request; `UsageError` if it changes something, and one cannot be read."""
-    changes = request.method not in SAFE_METHODS
-    match, none_match = _tags(request, "if-match"), _tags(request, "if-none-match")
-    if changes and not all(map(_TAG.fullmatch, none_match)):  # it would name no version, and so always hold
-        raise UsageError("The header if-none-match has no ETag.", 'Write "ID" with its quotes, or *.')
-    unmodified = _date(request, "if-unmodified-since")
-    if changes and unmodified is None and "if-unmodified-since" in request.headers:
-        raise UsageError("The header if-unmodified-since has no date.", "Write it like Last-Modified.")
-    modified = None if changes or none_match else _date(request, "if-modified-since")
-    return Conditions(match, none_match, None if match else unmodified, modified)
+_NONE: Final = Conditions()
 
 
-def etag(version: str) -> str:
-    """Return the ETag of a version."""
-    return f'"{version}"'
+def parse_tags(text: str | None) -> frozenset[str] | None:
+    """Return the ETags in a header, as they are written.
+
+    Weak ones count as strong, because web servers in front make them of ours when they compress.
+    """
+    if text is None:
+        return None
+    return frozenset(tag.strip().removeprefix("W/") for tag in text.split(",") if tag.strip())
 
 
-def _tags(request: Request, header: str) -> frozenset[str]:
-    # Weak ones count, too: web servers in front make them of ours when they compress.
-    given = request.headers.getlist(header)
-    tags = frozenset(tag.strip().removeprefix("W/") for tag in ",".join(given).split(",") if tag.strip())
-    if given and not tags:  # a script without the ETag that it was to insist on
-        raise UsageError(f"The header {header} names no version.", "Give an ETag, or leave the header out.")
-    return tags
-
-
-def parse_date(text: str | None) -> datetime | None:
-    """Return a date of HTTP; None if it is none."""
+def parse_date(text: str | None) -> int | None:
+    """Return the Unix time of an HTTP date; None if it is none, or a list of several."""
+    if not text or text.count(",") > 1:
+        return None
     try:
-        date = parsedate_to_datetime(text or "")
+        date = parsedate_to_datetime(text)
+        return int((date if date.tzinfo is not None else date.replace(tzinfo=UTC)).timestamp())
     except (ValueError, OverflowError):
         return None
-    return date if date.tzinfo is not None else date.replace(tzinfo=UTC)
 
 
-def _date(request: Request, header: str) -> datetime | None:
-    """Return the date in a header; None unless there is exactly one."""
-    given = request.headers.getlist(header)
-    return parse_date(given[0]) if len(given) == 1 else None
-
-
-def _is_later(file: File, date: datetime) -> bool:
-    return file.mtime.replace(microsecond=0) > date
-
-
-def _names(tags: frozenset[str], version: str | None) -> bool:
-    return version is not None and ("*" in tags or etag(version) in tags)
+def wanted_range(headers: Mapping[str, str], current: Validators, size: int) -> range | None:
+    """Return the bytes to send, as `parse_range` does. `If-Range` with other content means the whole file."""
+    if (text := headers.get("range")) is None:
+        return None
+    if (known := headers.get("if-range")) not in (None, current.etag) and not (
+        current.is_date_strong and parse_date(known) == current.modified
+    ):
+        return None
+    return parse_range(text, size)
 
 
 def parse_range(text: str, size: int) -> range | None:

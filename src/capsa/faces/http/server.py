@@ -107,7 +107,7 @@ class Frontend(Struct, frozen=True):
     """A protocol for programs with access keys."""
 
     name: str
-    """The name of its setting, and of the extra that installs its `library`."""
+    """The name of its setting, and of the extra that installs its `library`, if it needs one."""
     title: str
     port: int
     library: str
@@ -119,7 +119,7 @@ class Frontend(Struct, frozen=True):
         if (address := self._address(settings)) is None:
             save_address(root, "", self.name)
             return None
-        if find_spec(self.library) is None:
+        if self.library and find_spec(self.library) is None:
             raise UsageError(f"{self.title} needs a package that is not installed.", how_to_add(self.name))
         tls = make_context(*certificate_of(root, settings)) if address.tls else None
         return HttpServer(root, *listen_for_http(root, address), frontend=self, tls=tls)
@@ -144,7 +144,7 @@ class Frontend(Struct, frozen=True):
 
 
 S3: Final = Frontend("s3", "S3", S3_PORT, "awscrt", "capsa.faces.s3.app")
-WEBDAV: Final = Frontend("dav", "WebDAV", DAV_PORT, "wsgidav", "capsa.faces.dav.app")
+WEBDAV: Final = Frontend("dav", "WebDAV", DAV_PORT, "", "capsa.faces.dav.app")
 
 
 def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -> HttpServer | None:

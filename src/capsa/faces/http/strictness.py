@@ -6,6 +6,7 @@ A mistyped parameter or an unchecked condition would make it do more than its se
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Collection, Iterable
 from functools import cache
 from typing import Any, Final, TypeVar
@@ -15,6 +16,7 @@ from msgspec import Struct, inspect
 from starlette.requests import Request
 
 from capsa.errors import UsageError
+from capsa.faces.http.conditions import Conditions, parse_date
 
 _T = TypeVar("_T")
 
@@ -22,6 +24,7 @@ SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
 CONDITIONS: Final = ("If-Match", "If-None-Match", "If-Unmodified-Since")
 """The headers by which a request that changes something insists on what is stored."""
 _NAME_SHOWN: Final = 40
+_TAG: Final = re.compile(r'\*|"[^"]*"')
 
 _describe: Final[Callable[[Any], inspect.Type]] = cache(inspect.type_info)
 
@@ -40,6 +43,25 @@ def check_head(request: Request, query: type[Struct], headers: Collection[str]) 
         codings = {coding.strip() for coding in ",".join(request.headers.getlist(name)).lower().split(",")}
         if codings - {plain, ""}:
             raise PackedError(f"The node does not unpack this {name}.", "Send the bytes that are meant, without it.")
+
+
+def joined_headers(request: Request) -> dict[str, str]:
+    """Return the headers of a request, with those of one name joined as a list."""
+    return {name: ",".join(request.headers.getlist(name)) for name in request.headers}
+
+
+def conditions_of(request: Request) -> Conditions:
+    """Return the conditions of a request; `UsageError` for one that is probably not what its sender meant."""
+    headers, changes = joined_headers(request), request.method not in SAFE_METHODS
+    conditions = Conditions.parse(headers, reads=not changes)
+    for name, tags in (("if-match", conditions.match), ("if-none-match", conditions.none_match)):
+        if tags is not None and not tags:  # a script without the ETag that it was to insist on
+            raise UsageError(f"The header {name} names no version.", "Give an ETag, or leave the header out.")
+    if changes and not all(map(_TAG.fullmatch, conditions.none_match or ())):  # it would always hold
+        raise UsageError("The header if-none-match has no ETag.", 'Write "ID" with its quotes, or *.')
+    if changes and "if-unmodified-since" in headers and parse_date(headers["if-unmodified-since"]) is None:
+        raise UsageError("The header if-unmodified-since has no date.", "Write it like Last-Modified.")
+    return conditions
 
 
 def decode_strictly(data: bytes, kind: type[_T]) -> _T:

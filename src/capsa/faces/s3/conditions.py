@@ -4,25 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from capsa.api.view.objects import Condition
 from capsa.core.catalog.entries import VersionEntry
-from capsa.faces.http import conditions
+from capsa.faces.http.conditions import Conditions, Validators, parse_tags
 from capsa.faces.s3.errors import S3Error
 from capsa.faces.s3.messages import parse_number
 from capsa.faces.s3.metadata import etag_of, modified_at
 
 
+def validators_of(version: VersionEntry) -> Validators:
+    """Return what conditions are compared with. The time of an object is when it was stored, and so is strong."""
+    return Validators(etag_of(version), modified_at(version), is_date_strong=True)
+
+
 def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str = "") -> bool:
     """Whether a reader has this version already; raises if it insists on another. Its headers begin with `prefix`."""
-    match, none_match = headers.get(f"{prefix}if-match"), headers.get(f"{prefix}if-none-match")
-    if match is not None:
-        _insist(_names(match, version))
-    elif (limit := parse_date(headers.get(f"{prefix}if-unmodified-since"))) is not None:
-        _insist(modified_at(version) <= limit)
-    if none_match is not None:
-        return _names(none_match, version)
-    since = parse_date(headers.get(f"{prefix}if-modified-since"))
-    return since is not None and modified_at(version) <= since
+    if not (conditions := _parse(headers, reads=True, prefix=prefix)):
+        return False
+    _insist(conditions.is_expected(current := validators_of(version)))
+    return conditions.is_known(current)
 
 
 def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
@@ -32,15 +34,14 @@ def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
 
 def write_condition(headers: Mapping[str, str]) -> Condition | None:
     """Return what a request insists on of the object that it overwrites."""
-    given = {name: headers[name] for name in ("if-match", "if-none-match", "if-unmodified-since") if name in headers}
+    conditions = _parse(headers, reads=False)
 
     def check(version: VersionEntry | None) -> None:
-        if version is not None:
-            _insist(not is_unchanged(given, version))
-        elif "if-match" in given:
+        if version is None and conditions.match is not None:
             raise S3Error("NoSuchKey", "There is no such object.")
+        _insist(conditions.allow_change(None if version is None else validators_of(version)))
 
-    return check if given else None
+    return check if conditions else None
 
 
 def delete_condition(etag: str | None, modified: float | None, size: str | None) -> Condition | None:
@@ -49,20 +50,21 @@ def delete_condition(etag: str | None, modified: float | None, size: str | None)
 
     def check(version: VersionEntry | None) -> None:
         if version is not None:
-            _insist(etag is None or _names(etag, version))
+            _insist(Conditions(_quoted(parse_tags(etag))).is_expected(validators_of(version)))
             _insist(wanted_size in (None, version.size) and (modified is None or int(modified) == modified_at(version)))
 
     return None if (etag, modified, size) == (None, None, None) else check
 
 
-def parse_date(text: str | None) -> float | None:
-    """Return the Unix time in a header; None if it has none."""
-    return None if (date := conditions.parse_date(text)) is None else date.timestamp()
+def _parse(headers: Mapping[str, str], *, reads: bool, prefix: str = "") -> Conditions:
+    parsed = Conditions.parse(headers, reads=reads, prefix=prefix)
+    return replace(parsed, match=_quoted(parsed.match), none_match=_quoted(parsed.none_match))
 
 
-def _names(header: str, version: VersionEntry) -> bool:
-    tags = {tag.strip().removeprefix("W/").strip('"') for tag in header.split(",")}
-    return "*" in tags or etag_of(version).strip('"') in tags
+def _quoted(tags: frozenset[str] | None) -> frozenset[str] | None:
+    """Return ETags with their quotes, which S3 lets programs leave out."""
+    bare = (tag.strip('"') for tag in tags or ())
+    return tags and frozenset(tag if tag == "*" else f'"{tag}"' for tag in bare)
 
 
 def _insist(holds: bool) -> None:

@@ -7,6 +7,7 @@ import time
 from datetime import UTC, datetime
 from typing import Final
 
+from capsa.core.files.filenames import spell_exactly
 from capsa.core.xml_reader import Element, XmlError, XmlLimits, parse_xml
 from capsa.faces.s3.errors import S3Error
 
@@ -16,7 +17,9 @@ _LIMITS: Final = XmlLimits(elements=60_000, attributes=60_000, depth=8, names_le
 _NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"
 DECLARATION: Final = b'<?xml version="1.0" encoding="UTF-8"?>\n'
 _SPECIAL: Final = re.compile("[&<>\x00-\x1f\ufffe\uffff]")
-_NAMED: Final = {"&": "&amp;", "<": "&lt;", ">": "&gt;"}
+_STAND_INS: Final = {character: spell_exactly(character.encode()) for character in "\ufffe\uffff"}
+"""Names may have these two characters, but XML 1.0 cannot carry them, not even as references."""
+_ESCAPED: Final = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "\t": "&#9;", "\n": "&#10;", "\r": "&#13;", **_STAND_INS}
 
 
 def parse(data: bytes, root: str) -> Element:
@@ -36,8 +39,15 @@ def malformed(reason: str) -> S3Error:
 
 
 def escape(text: str) -> str:
-    """Return a text as it stands in an element."""
-    return _SPECIAL.sub(lambda found: _NAMED.get(found[0]) or f"&#{ord(found[0])};", text)
+    """Return a text as it stands in an element. Control characters that XML forbids are in no name, and get lost."""
+    return _SPECIAL.sub(lambda found: _ESCAPED.get(found[0], "\ufffd"), text)
+
+
+def read_name(name: str) -> str:
+    """Return the name that a program means, which it may have taken from a listing with stand-ins."""
+    for character, stand_in in () if name.isascii() else _STAND_INS.items():
+        name = name.replace(stand_in, character)
+    return name
 
 
 def fields(**values: str | int | bool | None) -> str:

@@ -12,7 +12,7 @@ from capsa.api.view.objects import Listed, id_of
 from capsa.core.catalog.histories import Layer
 from capsa.core.catalog.markers import Marker
 from capsa.faces.s3.buckets import OWNER
-from capsa.faces.s3.documents import element, escape, fields, show_time
+from capsa.faces.s3.documents import element, escape, fields, read_name, show_time
 from capsa.faces.s3.errors import S3Error
 from capsa.faces.s3.messages import Request, Response, xml_response
 from capsa.faces.s3.metadata import etag_of, modified_at
@@ -30,7 +30,7 @@ class Page:
 
     def __init__(self, request: Request, limit_name: str = "max-keys") -> None:
         self._bucket = f"{request.bucket}/"
-        self.prefix = request.query.get("prefix", "")
+        self.prefix = read_name(request.query.get("prefix", ""))
         self.delimiter = request.query.get("delimiter", "")
         self.limit = min(request.number(limit_name, LINES_MAX), LINES_MAX)
         self.encoding = request.query.get("encoding-type") or None
@@ -40,7 +40,7 @@ class Page:
     async def find(self, call: Call, after: str, *, again: bool = False, history: bool = False) -> list[Listed]:
         """Return what lies behind a key, or `again` from there on: a little more than fits, to tell if it goes on."""
         await call.view.rules(call.request.bucket)
-        low, limit = self._bucket + after + ("" if again else "\0"), self.limit and self.limit + 1 + again
+        low, limit = self._bucket + read_name(after) + ("" if again else "\0"), self.limit and self.limit + 1 + again
         return await call.view.listing(self._bucket + self.prefix, self.delimiter, low, limit, history=history)
 
     def key_of(self, name: str) -> str:
@@ -95,7 +95,7 @@ async def list_objects_v2(call: Call) -> Response:
 @operations.add("GET", Level.BUCKET, "versions", *COMMON, "max-keys", "key-marker", "version-id-marker")
 async def list_versions(call: Call) -> Response:
     page, query = Page(call.request), call.request.query
-    key, version = query.get("key-marker", ""), query.get("version-id-marker", "")
+    key, version = read_name(query.get("key-marker", "")), query.get("version-id-marker", "")
     found = await page.find(call, key, again=bool(key and version), history=True)
     lines = list(islice(_lines(found, f"{call.request.bucket}/{key}", version), page.limit + 1))
     shown, following = lines[: page.limit], ""

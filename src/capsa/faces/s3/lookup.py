@@ -8,6 +8,7 @@ from capsa.api.view.objects import id_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.markers import Marker
 from capsa.faces.s3.conditions import check_source
+from capsa.faces.s3.documents import read_name
 from capsa.faces.s3.errors import S3Error
 from capsa.faces.s3.metadata import version_headers
 from capsa.faces.s3.operations import Call
@@ -31,7 +32,7 @@ async def find_source(call: Call) -> tuple[VersionEntry, dict[str, str]]:
     """Return the version that a request copies, if it is as that insists, and the headers that name it."""
     path, _, query = call.request.headers["x-amz-copy-source"].partition("?")
     try:
-        name = unquote(path.encode("latin-1").decode(), errors="strict").removeprefix("/")
+        name = read_name(unquote(path.encode("latin-1").decode(), errors="strict")).removeprefix("/")
     except UnicodeDecodeError:
         name = ""
     if not all(name.partition("/")):

@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from starlette.types import Receive, Scope
 
 from capsa.core.ids import Buffer
-from capsa.faces.s3.documents import DECLARATION, document
+from capsa.faces.s3.documents import DECLARATION, document, read_name
 from capsa.faces.s3.errors import S3Error
 
 _PARAMETERS_MAX: Final = 100
@@ -37,7 +37,8 @@ class Request:
         self.path = _decoded(self.raw_path)
         label, _, host = self.headers.get("host", "").partition(":")[0].lower().partition(".")
         self.is_virtual = host in hosts and f"{label}.{host}" not in hosts
-        self.bucket, _, self.key = (f"{label}{self.path}" if self.is_virtual else self.path[1:]).partition("/")
+        name = read_name(f"{label}{self.path}" if self.is_virtual else self.path[1:])
+        self.bucket, _, self.key = name.partition("/")
 
     @property
     def name(self) -> str:

@@ -12,7 +12,7 @@ from capsa.core.catalog.histories import Layer
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.faces.s3 import checksums
-from capsa.faces.s3.documents import show_time
+from capsa.faces.s3.documents import fields, show_time
 from capsa.faces.s3.errors import S3Error
 from capsa.faces.s3.messages import Request
 
@@ -88,6 +88,14 @@ def checksum_headers(labels: Labels) -> dict[str, str]:
         checksums.HEADER + checksum.algorithm: checksums.show(checksum, labels.parts),
         checksums.HEADER + "type": checksums.show_type(composite=checksum.composite),
     }
+
+
+def checksum_fields(labels: Labels) -> str:
+    """Return the same as elements of a document."""
+    if (checksum := labels.checksum) is None:
+        return ""
+    value = {checksums.element_name(checksum.algorithm): checksums.show(checksum, labels.parts)}
+    return fields(**value, ChecksumType=checksums.show_type(composite=checksum.composite))
 
 
 def object_headers(version: VersionEntry, labels: Labels) -> dict[str, str]:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
-from collections.abc import AsyncGenerator, Awaitable, Sequence
-from contextlib import aclosing, suppress
+from collections.abc import Awaitable, Sequence
+from contextlib import aclosing
 from itertools import groupby, pairwise
 from typing import Final
 
@@ -18,13 +17,12 @@ from capsa.core.catalog.labels import Checksum, Labels, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.files.uploads import PartRecord
 from capsa.core.xml_reader import Element
-from capsa.errors import CapsaError
 from capsa.faces.s3 import checksums, metadata
 from capsa.faces.s3.bodies import SIZE_MAX, checksum_header
 from capsa.faces.s3.buckets import OWNER
 from capsa.faces.s3.conditions import write_condition
-from capsa.faces.s3.documents import DECLARATION, element, error_document, fields, malformed, show_time
-from capsa.faces.s3.errors import S3Error, as_s3_error
+from capsa.faces.s3.documents import element, fields, malformed, read_name, show_time
+from capsa.faces.s3.errors import S3Error
 from capsa.faces.s3.listings import COMMON, LINES_MAX, Page
 from capsa.faces.s3.locks import retention_of
 from capsa.faces.s3.lookup import find_source
@@ -35,8 +33,6 @@ from capsa.faces.s3.operations import Call, Level, Operations
 PARTS_MAX: Final = 10_000
 PART_SIZE_MIN: Final = 5 * 1024 * 1024
 OBJECT_SIZE_MAX: Final = 1024**4
-PATIENCE_SECONDS: Final = 10.0
-"""After which the answer to a slow end begins, and gets a blank again and again: clients wait a minute for a byte."""
 _RUNS_MAX: Final = 64
 _UPLOAD_MARK: Final = slice(-8, None)
 _SOURCE_RANGE: Final = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
@@ -110,29 +106,11 @@ async def _copy_part(call: Call, upload: Upload, number: int) -> Response:
 
 @operations.add("POST", Level.OBJECT, "uploadId")
 async def complete_upload(call: Call) -> Response:
-    named = _named_parts(await call.document("CompleteMultipartUpload", sums=False))
-    completing = asyncio.create_task(_complete(call, named))
-    try:
-        await asyncio.wait([completing], timeout=PATIENCE_SECONDS)
-    except asyncio.CancelledError:
-        completing.cancel()
-        raise
-    if completing.done():
-        return completing.result()
-    return Response(200, {"content-type": "application/xml"}, DECLARATION, _keeping_alive(completing))
+    """Answer only once the outcome is known. Amazon sends 200 early, but some clients take that for success.
 
-
-async def _keeping_alive(completing: asyncio.Task[Response]) -> AsyncGenerator[bytes, None]:
-    """Yield blanks, then the document. The upload is completed even if its client leaves, and will ask again."""
-    try:
-        while not (await asyncio.wait([completing], timeout=PATIENCE_SECONDS))[0]:
-            yield b" "
-        yield bytes(completing.result().body).removeprefix(DECLARATION)
-    except CapsaError as error:
-        yield error_document(as_s3_error(error))
-    finally:
-        with suppress(CapsaError):
-            await completing
+    The upload is completed even if its client leaves. A repeat of the request waits for that, and gets the outcome.
+    """
+    return await _complete(call, _named_parts(await call.document("CompleteMultipartUpload", sums=False)))
 
 
 def _named_parts(document: Element) -> list[_Named]:
@@ -160,11 +138,8 @@ async def _complete(call: Call, named: Sequence[_Named]) -> Response:
         if (made := await _made_before(call, len(named))) is None:
             raise
         version = made
-    labels = labels_of(version)
     result = fields(Location=f"/{request.name}", Bucket=request.bucket, Key=request.key, ETag=metadata.etag_of(version))
-    if (checksum := labels.checksum) is not None:
-        result += fields(**{checksums.element_name(checksum.algorithm): checksums.show(checksum, labels.parts)})
-        result += fields(ChecksumType=checksums.show_type(composite=checksum.composite))
+    result += metadata.checksum_fields(labels_of(version))
     headers = metadata.stored_headers(version, await view.rules(request.bucket))
     return xml_response("CompleteMultipartUploadResult", result, headers=headers)
 
@@ -241,7 +216,7 @@ async def list_uploads(call: Call) -> Response:
     request, page = call.request, Page(call.request, "max-uploads")
     await call.view.rules(request.bucket)
     prefix = f"{request.bucket}/{page.prefix}"
-    key, marker = request.query.get("key-marker", ""), request.query.get("upload-id-marker", "")
+    key, marker = read_name(request.query.get("key-marker", "")), request.query.get("upload-id-marker", "")
     found: dict[tuple[str, str], Upload | None] = {}
     for upload in await call.uploads.all(call.view, prefix):
         name = upload.record.name

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from typing import Final
 
 from msgspec.structs import replace
@@ -11,16 +12,16 @@ from capsa.api.view.objects import Condition, id_of
 from capsa.api.view.top_folders import keeping_top_folder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, Layer
-from capsa.core.catalog.labels import Labels, labels_of
+from capsa.core.catalog.labels import Checksum, Labels, labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.files.exact_names import stored_form
 from capsa.core.ids import Buffer
 from capsa.core.xml_reader import Element
 from capsa.errors import CapsaError
-from capsa.faces.http.conditions import parse_range
-from capsa.faces.s3 import metadata
-from capsa.faces.s3.conditions import delete_condition, is_unchanged, parse_date, write_condition
-from capsa.faces.s3.documents import element, fields, malformed, parse_time, show_time
+from capsa.faces.http.conditions import parse_date, wanted_range
+from capsa.faces.s3 import checksums, metadata
+from capsa.faces.s3.conditions import delete_condition, is_unchanged, validators_of, write_condition
+from capsa.faces.s3.documents import element, fields, malformed, parse_time, read_name, show_time
 from capsa.faces.s3.errors import S3Error, as_s3_error, not_implemented
 from capsa.faces.s3.locks import retention_of
 from capsa.faces.s3.lookup import find_source, find_version
@@ -77,10 +78,9 @@ def _wanted(request: Request, version: VersionEntry, labels: Labels, headers: di
             raise S3Error("InvalidPart", f"This object has {len(sizes)} parts.")
         headers |= {"x-amz-mp-parts-count": str(labels.parts)} if labels.parts else {}
         return range(sum(sizes[: number - 1]), sum(sizes[:number])) or None
-    is_same = request.headers.get("if-range") in (None, headers["etag"], headers["last-modified"])
-    if "range" not in request.headers or not is_same:
+    if "range" not in request.headers:
         return None
-    if (wanted := parse_range(request.headers["range"], version.size)) is not None and not wanted:
+    if (wanted := wanted_range(request.headers, validators_of(version), version.size)) is not None and not wanted:
         raise S3Error(
             "InvalidRange", f"This object has {version.size} bytes.", {"content-range": f"bytes */{version.size}"}
         )
@@ -115,10 +115,14 @@ async def _copy_object(call: Call) -> Response:
     if directive not in ("COPY", "REPLACE"):
         raise S3Error("InvalidArgument", "x-amz-metadata-directive is neither COPY nor REPLACE.")
     is_itself = source.key == stored_form(request.name.removesuffix("/"))
-    if directive == "COPY" and is_itself and "?versionId=" not in request.headers["x-amz-copy-source"]:
+    algorithm = request.headers.get(f"{checksums.HEADER}algorithm", "").lower()
+    changes_nothing = directive == "COPY" and not algorithm
+    if changes_nothing and is_itself and "?versionId=" not in request.headers["x-amz-copy-source"]:
         raise S3Error("InvalidRequest", "An object can be copied onto itself only to replace its metadata.")
     if directive == "REPLACE":
         labels = replace(labels, headers=metadata.headers_to_keep(request))
+    if algorithm:
+        labels = replace(labels, checksum=await _checksum_of(call, source, algorithm))
     version = await view.copy(
         source,
         request.name,
@@ -128,7 +132,19 @@ async def _copy_object(call: Call) -> Response:
     )
     result = fields(LastModified=show_time(metadata.modified_at(version)), ETag=metadata.etag_of(version))
     headers |= metadata.stored_headers(version, await view.rules(request.bucket))
-    return xml_response("CopyObjectResult", result, headers=headers)
+    return xml_response("CopyObjectResult", result, metadata.checksum_fields(labels), headers=headers)
+
+
+async def _checksum_of(call: Call, version: VersionEntry, algorithm: str) -> Checksum:
+    """Return the checksum of a whole object; its content is read unless that checksum is stored with it."""
+    known, hasher = labels_of(version).checksum, checksums.new_hasher(algorithm)
+    if known is not None and known.algorithm == algorithm and not known.composite:
+        return known
+    if version.size:
+        async with aclosing((await call.view.open(version)).pieces(range(version.size), PIECE_SIZE)) as pieces:
+            async for piece in pieces:
+                hasher.update(piece)
+    return Checksum(algorithm, hasher.digest())
 
 
 @operations.add("DELETE", Level.OBJECT, "", "versionId")
@@ -162,7 +178,7 @@ async def _delete_one(call: Call, wanted: Element, condition: Condition | None) 
     key, version = wanted.get("Key"), wanted.get("VersionId") or None
     named = fields(Key=key, VersionId=version)
     try:
-        told = _told(await call.view.delete(f"{call.request.bucket}/{key}", version, condition), version)
+        told = _told(await call.view.delete(read_name(f"{call.request.bucket}/{key}"), version, condition), version)
     except CapsaError as error:
         refusal = as_s3_error(error)
         return "Error", named + fields(Code=refusal.code, Message=refusal.message)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -12,11 +13,11 @@ from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, first_
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control import commands as c
-from capsa.core.gossip.sync import Learned
+from capsa.core.gossip.sync import Learned, asking_back
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.statements import CHAIN_NAME
-from capsa.core.messages import LIST_MAX
-from capsa.errors import RefusedError
+from capsa.core.messages import LIST_MAX, Sync
+from capsa.errors import CapsaError, RefusedError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -24,6 +25,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange
+from capsa.runtime import flat_task_group
 
 _SEQUENCE = "head sequence"
 _HEADS_SIZE_MAX: Final = 256 * 1024
@@ -46,6 +48,10 @@ class HeadLock:
         if session.closed:
             self.free(session)
 
+    @property
+    def is_held(self) -> bool:
+        return self._holder is not None
+
     def held_by(self, session: Session) -> bool:
         """Whether the lock is this session's now."""
         return self._holder is session
@@ -66,6 +72,8 @@ class CatalogHandlers(Component):
         self._gossiper = peers.gossiper
         self._fetcher = replication.fetcher
         self._releases = replication.releases
+        self._offers = peers.members.offers
+        self._deciding = asyncio.Lock()
         self.head_lock = HeadLock()
         self.publishing = 0
         """Heads that are on their way to the members."""
@@ -85,12 +93,15 @@ class CatalogHandlers(Component):
         }
 
     async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
+        if not self.head_lock.is_held:
+            await self._publish_undecided()
         heads, last = _fitting([head for head in self._members.own_heads() if head.device > message.after])
         return c.HeadsReply(tuple(head.signed for head in heads), last), ()
 
     async def _take_head_lock(self, session: Session, message: c.TakeHeadLock, payload: memoryview) -> Answer:
         await self.head_lock.take(session)
         await self._gossiper.catch_up()
+        await self._publish_undecided()
         heads, last = _fitting(self._members.own_heads())
         device = self._members.chain.own.device
         floor, key = self._members.floor(device), _SEQUENCE
@@ -120,16 +131,48 @@ class CatalogHandlers(Component):
             raise RefusedError("This home publishes only its own heads.")
         if not self.head_lock.held_by(session):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
-        change = PageChange(head.previous, message.complete, message.written, message.replaced)
-        withheld = [self._releases.parse(signed) for signed in message.releases]
         self.publishing += 1
         try:
-            await self._members.publish(head, message.closes, withheld, change, message.folds)
-            news = replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
-            told = await self._gossiper.spread(news)
+            if message.needs_holder:
+                told = await self._offer(head, message)
+            else:
+                await self._keep(head, message)
+                told = await self._gossiper.spread(self._news_of(head))
         finally:
             self.publishing -= 1
         return c.HeadPublished(told, not await self._releases.release_withheld(told=told)), ()
+
+    async def _keep(self, head: Head, request: c.PublishHead) -> None:
+        change = PageChange(head.previous, request.complete, request.written, request.replaced)
+        withheld = [self._releases.parse(signed) for signed in request.releases]
+        await self._members.publish(head, request.closes, withheld, change, request.folds)
+
+    def _news_of(self, head: Head) -> Sync:
+        return replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
+
+    async def _offer(self, head: Head, request: c.PublishHead) -> int:
+        """Send a head to the members, and keep it if one of them confirms it; return how many have it."""
+        self._offers.begin(request)
+        try:
+            async with flat_task_group() as group:
+                group.create_task(self._offers.save(request))
+                told = await self._gossiper.spread(asking_back(self._news_of(head), head))
+            if not self._offers.confirmed[request.head]:
+                raise UnreachableError("No other computer confirmed the change.")
+            await self._keep(head, request)
+        except CapsaError:
+            await self._offers.withdraw(request)
+            raise
+        return max(told, 1)
+
+    async def _publish_undecided(self) -> None:
+        """Publish a head whose offer was interrupted, if a member has confirmed it since."""
+        async with self._deciding:
+            if (request := self._offers.undecided) and self._offers.confirmed[request.head]:
+                self._offers.undecided = None
+                if (head := self._parse_head(request.head)).device == self._members.chain.own.device:
+                    with suppress(CapsaError):  # its claims were given up, or the disk is full: it stays withdrawn
+                        await self._keep(head, request)
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
         own = self._members.chain.own

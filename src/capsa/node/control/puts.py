@@ -7,6 +7,7 @@ from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.meters import RecentRate
 from capsa.errors import ChangedError, RefusedError
 from capsa.net.rpc import Answer
@@ -32,7 +33,8 @@ class PutHandlers(Component):
         self._members = peers.members
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
-        self._uplink = replication.sender.uplink
+        self._sender = replication.sender
+        self._fetcher = replication.fetcher
         self._arrivals = replication.arrivals
         self._replicator = replication.replicator
         self._offloader = replication.offloader
@@ -44,6 +46,7 @@ class PutHandlers(Component):
         self.handlers: Handlers = {
             c.Offer: self._offer,
             c.Keep: self._keep,
+            c.Stage: self._stage,
             c.Commit: self._commit,
             c.OpenPuts: self._open_puts,
             c.ForgetPuts: self._forget_puts,
@@ -86,7 +89,23 @@ class PutHandlers(Component):
 
     def _batch(self) -> int:
         """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""
-        return 1 if self._uplink.passes_on else batch_at(self._rate.at(loop_time()), self._config.batch_rate)
+        return 1 if self._sender.uplink.passes_on else batch_at(self._rate.at(loop_time()), self._config.batch_rate)
+
+    async def _stage(self, session: Session, message: c.Stage, payload: memoryview) -> Answer:
+        lacking, tried = [BlockId(block) for block in message.ids], set[NodeId]()
+        await self._gossiper.catch_up()
+        await self._arrivals.wait(lacking)
+        while True:
+            answers = await self._fetcher.find(dict.fromkeys(sorted(self._sender.willing()), lacking))
+            lacking = [block for block in lacking if not any(block in found for found in answers.values())]
+            takers = self._sender.takers() & answers.keys()
+            if not lacking or not takers or takers == tried:
+                return c.Staged(not lacking), ()
+            tried = takers  # if one of them turns out to be full, the next round sends its share to the others
+            unsent = lacking
+            while blocks := await self._store.get_several(unsent[:BATCH_MAX], PAYLOAD_SIZE_MAX):
+                await self._sender.spread(ClaimId(message.claim), message.copies, list(blocks.items()))
+                unsent = [block for block in unsent if block not in blocks]
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = self._storage.parse_part(message.part)
@@ -146,8 +165,10 @@ class PutHandlers(Component):
 
     async def _end_claims(self, session: Session, message: c.EndClaims, payload: memoryview) -> Answer:
         note = self._releases.parse(message.release)
-        await self._collector.abandon(note.claims)  # first: there may be no room to do more
+        deleted = await self._collector.abandon(note.claims)  # first: there may be no room to do more
         await self._releases.release(note)
+        for node in self._sender.refusing() if deleted else ():
+            self._sender.met(node)  # it deletes the same blocks, which may be what had filled it
         return c.Done(), ()
 
     async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:

@@ -41,7 +41,7 @@ from capsa.node.peer_handlers import several
 from capsa.node.peer_stack import PeerStack
 from capsa.node.store.outages import OFFLINE_HINT
 
-_FOR_PUTS: Final = {c.Keep, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
+_FOR_PUTS: Final = {c.Keep, c.Stage, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
 _FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
 _CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE

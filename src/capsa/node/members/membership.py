@@ -35,6 +35,7 @@ from capsa.core.signatures import KIND_FOUNDING, decode_signed, encode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.floods import FloodGuard
+from capsa.node.members.offers import OFFER, OfferedHeads
 from capsa.node.members.own_chain import ChainKeeper
 from capsa.node.state.claims import NEWEST, PageChange
 from capsa.runtime import loop_time, wait_uncancelled
@@ -94,6 +95,7 @@ class Members(Component):
         self._homes: dict[NodeId, NodeId] | None = None
         """By chain, the computer that writes it."""
         self.chain = ChainKeeper(context)
+        self.offers = OfferedHeads(context)
         self.floods = FloodGuard(config.owner, self.name_of)
         self._warned: set[InviteConflict | Chain] = set()
         self._saving = asyncio.Lock()
@@ -102,6 +104,7 @@ class Members(Component):
         """Recall what was known before."""
         statements, records, heads = await self._on_disk(self._state.known)
         self._floors = Floors(await self._on_disk(self._state.floors))
+        await self.offers.open()
         if leads := await self._load_value(_LEADS, _StoredLeads, size_max=_LEADS_SIZE_MAX):
             self._leads = leads.addresses
         if stored := await self._load_value(_FOLDS, _StoredFolds, size_max=_FOLDS_SIZE_MAX):
@@ -336,7 +339,7 @@ class Members(Component):
 
     async def absorb(self, sync: Sync) -> Learned:
         """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""
-        learned = self.gossip.absorb(sync, self.floods.admits)
+        learned = self.gossip.absorb(self.offers.intercept(sync), self.floods.admits)
         self.floods.crowding(self.gossip.flooding())
         for head in learned.outdone:
             if head.owner == self._config.owner and head.sequence < self.floor(head.device):
@@ -369,7 +372,9 @@ class Members(Component):
         async with self.chain.changing:
             floors = self._floors.raised((head,))
             folds = self._folds.after(head.previous, head.digest, news)
-            chain, values = self.chain.values_after(head, folds.has)
+            chain, values = self.chain.values_after(head, folds.has, map(digest_of, self.offers.confirmed))
+            if self.offers.confirmed:
+                values = {**values, OFFER: b""}
             folds = folds.only({each.digest for each in (*self.gossip.heads(), *chain.branches)})
             if folds.taken != self._folds.taken:
                 stored = _StoredFolds(tuple(Fold(digest, folds.taken[digest]) for digest in sorted(folds.taken)))
@@ -392,6 +397,7 @@ class Members(Component):
                 if not job.cancelled() and job.exception() is None:
                     self._note(self.gossip.learn(heads=(head.signed,)))
                     self._folds, self.chain.own = folds, chain
+                    self.offers.clear()
             job.result()
 
     def learn_soon(self, statements: Sequence[bytes]) -> None:

@@ -67,10 +67,15 @@ class ChainKeeper(Component):
     def _foreign(self, heads: Sequence[Head]) -> list[Head]:
         return [head for head in heads if self._state.value(_name(head.digest)) is None]
 
-    def values_after(self, head: Head, has: Callable[[Head], bool]) -> tuple[OwnChain, Mapping[str, bytes]]:
-        """Return the state after this home's next head, and what is to be kept of it in the same transaction."""
+    def values_after(
+        self, head: Head, has: Callable[[Head], bool], offered: Iterable[bytes]
+    ) -> tuple[OwnChain, Mapping[str, bytes]]:
+        """Return the state after this home's next head, and what is to be kept of it in the same transaction.
+
+        `offered` are the digests of further heads that this home has signed.
+        """
         after = self.own.publish(head, has)
-        values = {_name(digest): b"" for digest in (head.digest, head.previous)}
+        values = {_name(digest): b"" for digest in (head.digest, head.previous, *offered)}
         return after, {_CHAIN: encode(KeptChain.of(after)), **values}
 
     async def move(self, device: NodeId, statements: tuple[bytes, ...]) -> None:

@@ -4,7 +4,7 @@
 |---|---|---|
 | open | | `open`: a put begins |
 | kept | open, stale | `publish` of a catalog that names it; `keep` |
-| stale | open | `forget`, `give_up`, or a later `open` of the same put |
+| stale | open | `forget`, `suspend`, `give_up`, or a later `open` of the same put |
 | stale | kept | `replace`: another claim takes its place |
 | due | open, stale | `hand_out`; `take_due`, once it is old and its successor complete. No catalog can name it now |
 | an old page | kept | `publish` of a catalog that does without it; `check_pages` says when it can be released |
@@ -168,6 +168,11 @@ class ClaimRecords:
     def forget(self, names: Sequence[bytes]) -> None:
         """Close these open puts: no command goes on with them."""
         self._give_up([claim for _, claim in self.database.among(_OPEN, names) if isinstance(claim, bytes)])
+
+    @durably
+    def suspend(self, claims: Sequence[bytes]) -> None:
+        """Close those of these puts that are open. Their claims are released like those of a command that died."""
+        self._give_up(claims)
 
     @durably
     def give_up(self, claims: Sequence[bytes]) -> None:

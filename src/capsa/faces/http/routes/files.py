@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import math
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
@@ -21,10 +22,10 @@ from capsa.api.results import File, Listing, RemovedFile, StoredFile
 from capsa.core.files.names import as_key
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.errors import CapsaError, ChangedError, NotFoundError, SurpriseError, UsageError
-from capsa.faces.http.conditions import Conditions, conditions_of, etag, parse_range
+from capsa.faces.http.conditions import Conditions, Validators, wanted_range
 from capsa.faces.http.operations import Call, Routes, as_json
 from capsa.faces.http.problems import problem
-from capsa.faces.http.strictness import CONDITIONS
+from capsa.faces.http.strictness import CONDITIONS, conditions_of
 
 _PIECE: Final = 256 * 1024
 LARGE_SIZE: Final = 1024 * 1024
@@ -73,8 +74,9 @@ class Which(Struct, frozen=True):
 class Keep(Struct, frozen=True):
     """How to store a file: `copies` on other nodes, `retain` as in `--retain`; `wait` for the copies.
 
-    The file keeps the time when it was `modified`, by default now. By default, too, a new version is `private` if the
-    one before is, and has at least its copies.
+    With `wait`, nothing is stored unless another computer takes a copy, or the network has no other computer. The
+    file keeps the time when it was `modified`, by default now. By default, too, a new version is `private` if the one
+    before is, and has at least its copies.
     """
 
     copies: int | None = None
@@ -86,7 +88,7 @@ class Keep(Struct, frozen=True):
     @property
     def options(self) -> PutArguments:
         """Return the options of a put, which adds a version where the key holds other bytes."""
-        options: PutArguments = {"new_version": True, "wait": self.wait}
+        options: PutArguments = {"new_version": True, "wait": self.wait, "needs_holder": self.wait}
         if self.private is not None:
             options["private"] = self.private
         if self.copies is not None:
@@ -141,15 +143,19 @@ async def get_file(call: Call, query: Which) -> Response:
     """
     file = await call.files.look_up(call.key, version=query.version, at=query.at)
     headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
-    conditions = conditions_of(call.request)
-    if conditions.is_same(file):
-        return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
-    if not conditions.hold(file):
+    conditions, current = conditions_of(call.request), _validators(file)
+    if not conditions.is_expected(current):
         raise SurpriseError(call.key)
+    if conditions.is_known(current):
+        return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
     # A newer version may come before it is opened.
     same = partial(call.files.open, call.key, version=file.version if query.at is None else None, at=query.at)
     return await send_content(
-        call.request, file.size, headers, partial(call.client.open, file.cap) if query.at and file.cap else same
+        call.request,
+        file.size,
+        current,
+        headers,
+        partial(call.client.open, file.cap) if query.at and file.cap else same,
     )
 
 
@@ -207,23 +213,24 @@ async def remove_file(call: Call, query: Remove) -> Removed:
 
 
 async def send_content(
-    request: Request, size: int, headers: dict[str, str], open_file: Callable[[], Awaitable[AsyncStoredFile]]
+    request: Request,
+    size: int,
+    current: Validators,
+    headers: dict[str, str],
+    open_file: Callable[[], Awaitable[AsyncStoredFile]],
 ) -> Response:
     """Send a stored file of some `size`, or the part that is asked for; `headers` tell of the whole."""
     if request.headers.get("sec-fetch-dest") in _PARTS_OF_PAGES:
         return problem(403, "A stored file cannot be a part of a page.", "Open it by itself.")
     wanted, status = range(size), 200
-    if_range = request.headers.get("if-range")
-    text = request.headers.get("range") if request.method == "GET" else None  # RFC 9110, 14.2
-    if text is not None and if_range in (None, headers["etag"]):
-        part = parse_range(text, size)
-        if part is not None and not part:
-            response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
-            response.headers["content-range"] = f"bytes */{size}"
-            return response
-        if part is not None:
-            wanted, status = part, 206
-            headers["content-range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
+    part = wanted_range(request.headers, current, size) if request.method == "GET" else None  # RFC 9110, 14.2
+    if part is not None and not part:
+        response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
+        response.headers["content-range"] = f"bytes */{size}"
+        return response
+    if part is not None:
+        wanted, status = part, 206
+        headers["content-range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
     headers["content-length"] = str(len(wanted))
     if request.method == "HEAD":
         return Response(status_code=status, headers=headers)
@@ -253,9 +260,24 @@ async def check_conditions(call: Call, key: str, conditions: Conditions) -> Call
     if not conditions:
         return None
     file = await _look_up(call, key)
-    if not conditions.hold(file):
+    if not conditions.allow_change(None if file is None else _validators(file)):
         raise SurpriseError(key)
-    return partial(conditions.still_hold, None if file is None else file.version)
+
+    def still_hold(version: str | None) -> bool:
+        if conditions.unmodified_since is not None:  # the time of another version is not known here
+            return version == (None if file is None else file.version)
+        return conditions.allow_change(None if version is None else Validators(etag(version), 0))
+
+    return still_hold
+
+
+def etag(version: str) -> str:
+    """Return the ETag of a version: its id, in quotes."""
+    return f'"{version}"'
+
+
+def _validators(file: File) -> Validators:
+    return Validators(etag(file.version), math.floor(file.mtime.timestamp()))
 
 
 async def _look_up(call: Call, key: str) -> File | None:

@@ -18,6 +18,7 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import check_new_key
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.errors import NotFoundError, SurpriseError, UsageError
+from capsa.faces.http.conditions import Validators
 from capsa.faces.http.operations import Call, Confidential, Routes
 from capsa.faces.http.routes.files import content_headers, send_content
 from capsa.runtime import Entropy
@@ -115,7 +116,8 @@ async def get_shared(call: Call, query: Show) -> Response:
     """Fetch a shared file, or a part of it."""
     file, cap = _shared(call).find(str(call.request.path_params["id"]))
     headers = {**content_headers(file.name, file.media_type, download=query.download), "etag": f'"{file.id}"'}
-    return await send_content(call.request, file.size, headers, partial(call.client.open, cap))
+    current = Validators(headers["etag"], 0)
+    return await send_content(call.request, file.size, current, headers, partial(call.client.open, cap))
 
 
 @routes.add("POST", "/api/v1/copies")

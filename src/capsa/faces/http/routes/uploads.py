@@ -34,11 +34,10 @@ from capsa.api import NewFile
 from capsa.api.results import FailedFile, StoredFile
 from capsa.core.files.names import check_new_key
 from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError
-from capsa.faces.http.conditions import conditions_of
 from capsa.faces.http.operations import Call, Routes, TooLongError, as_json, is_from_page
 from capsa.faces.http.problems import Problem, problem_of
 from capsa.faces.http.routes.files import Keep, check_conditions, content_of
-from capsa.faces.http.strictness import CONDITIONS, decode_strictly
+from capsa.faces.http.strictness import CONDITIONS, conditions_of, decode_strictly
 from capsa.faces.http.upload_sessions import WAITING_SECONDS, OffsetError, Upload, Uploads, Wanted
 
 _DIGITS_MAX: Final = 15

@@ -1,0 +1,342 @@
+"""The answer to a write is what happened, at whichever step the only holder goes away or the node is killed."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from itertools import count
+
+import pytest
+
+from capsa.api.files import put
+from capsa.api.view.drive import DriveView
+from capsa.api.view.top_folders import change_rules
+from capsa.client.commit.recorder import NoHolderError
+from capsa.client.scan.jobs import PutOptions, ignore_progress
+from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
+from capsa.core.control.claims import Adopt
+from capsa.core.control.commands import Commit, Keep, PublishHead, Stage
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.files.pages import Kind
+from capsa.core.files.safe_saves import SafeSaves
+from capsa.errors import CapsaError
+from capsa.runtime import loop_time
+from capsa.testing.world.inspection import lose_disk
+from capsa.testing.world.members import Circle
+from capsa.testing.world.world import simulate
+from tests.node.network import noise
+from tests.scenarios.test_programs import DESTROYER, KEEPER, Street, pieces_of
+
+pytestmark = pytest.mark.gate
+
+LARGE = noise(70_000)
+HTTP = PutOptions(new_version=True, needs_holder=True)
+FOLDER = {"b/d/1": b"1", "b/d/2": b"2", "b/e/1": b"one", "b/e/3": b"3"}
+
+
+def with_bob(folder, main):
+    """Run a scenario in which Ann has one holder."""
+
+    async def whole(world):
+        street = Street(world, folder)
+        street.circle = Circle(world, ["ann", "bob"], copies=1)
+        await street.circle.gather()
+        return await main(street)
+
+    return simulate(whole, 0)
+
+
+async def state_of(program):
+    """Return all that readers see: each key with the content and the settings of its versions."""
+    view, state = await program.view(), {}
+    async for one in view.sight.contents.scan("b"):
+        state[one.key] = [
+            (await (await view.open(version)).read() if version.kind is Kind.FILE else labels_of(version).rules)
+            for version in one.versions
+        ] + [bool(one.current.retain_until), labels_of(one.current).filing and labels_of(one.current).filing.properties]
+    return state
+
+
+async def drive_of(program):
+    return DriveView(await program.view(), SafeSaves())
+
+
+async def carry(program, source, target, *, move):
+    drive = await drive_of(program)
+    await drive.carry(await drive.find(source), target, await drive.find(target), move=move, expected=None)
+
+
+async def in_parts(program):
+    view = await program.view()
+    upload = await program.uploads.begin(view, "b/k", (), 0, None)
+    part = await program.uploads.add_part(view, upload, 1, pieces_of(LARGE), len, Labels)
+    await program.uploads.complete(view, upload, [part], Labels(), None)
+
+
+async def copy_object(program):
+    view = await program.view()
+    await view.copy((await view.layers("b/k"))[0], "b/d/1", Labels(), retain_until=0, condition=None)
+
+
+async def retain(program):
+    view = await program.view()
+    view.guard.key = replace(DESTROYER, longest_lock=86400)
+    await view.retain((await view.layers("b/k"))[0], int(view.now) + 3600)
+
+
+async def set_versioning(program):
+    await change_rules(await program.view(), "b", lambda rules: FolderRules(Versioning.ENABLED))
+
+
+async def set_property(program):
+    drive = await drive_of(program)
+    await drive.describe(await drive.find("b/k"), None, {"a": "<a/>"})
+
+
+async def make_folder(program):
+    await (await drive_of(program)).make_folder("b/new")
+
+
+async def copy_empty(program):
+    drive = await drive_of(program)
+    await drive.copy_empty(await drive.find("b/d"), "b/k", await drive.find("b/k"))
+
+
+async def save(program):
+    await (await drive_of(program)).write("b/k", pieces_of(b"saved"))
+
+
+def by_http(data):
+    return lambda program: put.write(program.connection, "b/k", data, HTTP, ignore_progress)
+
+
+REQUESTS = {
+    "small object": lambda program: program.put("b/k", b"new"),
+    "folder moved over another": lambda program: carry(program, "b/d", "b/e", move=True),
+    "large object": lambda program: program.put("b/k", LARGE),
+    "object in parts": in_parts,
+    "copied object": copy_object,
+    "retention": retain,
+    "settings": set_versioning,
+    "saved file": save,
+    "property": set_property,
+    "new folder": make_folder,
+    "empty copy": copy_empty,
+    "moved file": lambda program: carry(program, "b/k", "b/d/1", move=True),
+    "file moved aside": lambda program: carry(program, "b/k", "b/k.bak", move=True),
+    "moved folder": lambda program: carry(program, "b/d", "b/f", move=True),
+    "folder copied over a file": lambda program: carry(program, "b/d", "b/k", move=False),
+    "small HTTP upload": by_http(b"new"),
+    "large HTTP upload": by_http(LARGE),
+    "HTTP upload of the same bytes": by_http(b"old"),
+}
+TROUBLES = ("holder is mute", "both are killed", "node is killed", "holder is off", "holder is cut off")
+
+
+class Steps:
+    """Calls `strike` at one step of a request: when its command asks the node to change something, or within the offer
+    of its head, for which a calm run tells the time."""
+
+    def __init__(self, step, strike, offer_seconds=0.0):
+        self._left, self._strike, self.has_struck, self._timers = step, strike, False, []
+        self.offer_seconds, self._offered_at = offer_seconds, 0.0
+
+    def _step(self):
+        self._left -= 1
+        if self._left == -1:
+            self.has_struck = True
+            self._strike()
+
+    def asked(self, home, message):
+        if isinstance(message, Keep | Stage | Commit | Adopt | PublishHead):
+            self._step()
+        if isinstance(message, PublishHead) and message.needs_holder:
+            self._offered_at, later = loop_time(), asyncio.get_running_loop().call_later
+            self._timers = [later(self.offer_seconds * share, self._step) for share in (0.1, 0.4, 0.7, 0.9, 1.01)]
+
+    def answered(self, home, message, answer):
+        if isinstance(message, PublishHead) and message.needs_holder:
+            self.offer_seconds = loop_time() - self._offered_at
+
+    def stop(self):
+        for timer in self._timers:
+            timer.cancel()
+
+
+def strike(street, trouble):
+    circle, network = street.circle, street.world.network
+    if trouble == "holder is mute":  # it gets the head, but its confirmation is late
+        network.silence(["bob"], to=["ann"])
+    elif trouble == "holder is cut off":
+        network.partition(["bob"], ["ann"])
+    for name in {"holder is off": ["bob"], "node is killed": ["ann"], "both are killed": ["ann", "bob"]}.get(
+        trouble, ()
+    ):
+        circle.power_off(name)
+
+
+async def restart(street, name):
+    await street.circle.cut_power(name)
+    street.circle.start(name)
+
+
+async def recovered_state(street):
+    circle = street.circle
+    await circle.cut_power("ann")
+    street.world.network.heal()
+    lose_disk(street.world, circle.host("ann"))
+    await restart(street, "bob")
+    circle.add(circle.another("new", of="ann", via="bob"))
+    circle.start("new")
+    await circle.met("new", "bob")
+    await asyncio.sleep(5)
+    return await street.run("new", state_of)
+
+
+async def fill(program):
+    for name, data in {**FOLDER, "b/k": b"old"}.items():
+        await program.put(name, data)
+    return await state_of(program)
+
+
+def outcome_of(folder, request, trouble, step, offer_seconds=0.0):
+    """Return the `Steps`, what was answered, and the states that readers saw in turn."""
+
+    async def main(street):
+        circle, before = street.circle, await street.run("ann", fill)
+        circle.observer = steps = Steps(step, lambda: strike(street, trouble), offer_seconds)
+
+        async def work(program):
+            await REQUESTS[request](program)
+            return True
+
+        answer = await circle.attempt("ann", street.as_program("ann", work))
+        steps.stop()
+        circle.observer = None
+        await restart(street, "ann")
+        seen = [await street.run("ann", state_of)]
+        if isinstance(answer, CapsaError) or answer is None:
+            street.world.network.heal()
+            await restart(street, "bob")
+            await circle.met()
+            await asyncio.sleep(5)
+            seen.append(await street.run("ann", state_of))
+        seen.append(await recovered_state(street))
+        return steps, answer, before, seen
+
+    return with_bob(folder, main)
+
+
+@pytest.mark.parametrize(
+    ("request_", "trouble"),
+    [
+        pytest.param(request, trouble, marks=() if place == 0 and number < 2 else pytest.mark.full)
+        for place, request in enumerate(REQUESTS)
+        for number, trouble in enumerate(TROUBLES[:2] if place else TROUBLES)
+    ],
+)
+def test_success_is_durable_and_a_refusal_changes_nothing(tmp_path, request_, trouble):
+    calm, answer, before, [after, recovered] = outcome_of(tmp_path / "calm", request_, trouble, 10**9)
+    assert answer is True and after == recovered
+    answers = set()
+    for step in count():
+        steps, answer, _, seen = outcome_of(tmp_path / str(step), request_, trouble, step, calm.offer_seconds)
+        if not steps.has_struck:
+            break
+        answers.add(type(answer))
+        if answer is True:
+            assert seen == [after, after], step
+        elif answer is None:  # nobody was answered: either state is right, but what was seen is never lost
+            assert seen in ([before] * 3, [before, after, after], [after] * 3), step
+        else:
+            assert isinstance(answer, NoHolderError) and seen == [before] * 3, step
+    assert answers & {NoHolderError, type(None)}
+
+
+def test_readers_see_the_old_state_until_the_holder_has_confirmed_and_a_deletion_beside_it_goes_on(tmp_path):
+    class Mute(Steps):
+        def asked(self, home, message):
+            if isinstance(message, PublishHead):
+                self._strike()
+
+    async def main(street):
+        await street.run("ann", fill)
+        street.circle.observer = Mute(0, lambda: strike(street, "holder is mute"))
+
+        async def work(program):
+            both = asyncio.gather(program.put("b/k", b"new"), program.delete("b/d/1"), return_exceptions=True)
+            while not both.done():
+                assert await program.history("b/k") == [b"old"]
+                await asyncio.sleep(0.25)
+            assert [type(one) for one in both.result()] == [NoHolderError, type(None)]
+            assert await program.history("b/d/1") == []
+
+        await street.run("ann", work)
+
+    with_bob(tmp_path, main)
+
+
+@pytest.mark.parametrize("key", [KEEPER, DESTROYER], ids=["hides", "deletes"])
+def test_a_folder_that_takes_the_place_of_another_has_only_its_own_files(tmp_path, key):
+    async def work(program):
+        await fill(program)
+        await carry(program, "b/d", "b/e", move=False)
+        return [await program.history(name) for name in ("b/e/1", "b/e/2", "b/e/3")]
+
+    expected = [[b"1", None, b"one"], [b"2"], [None, b"3"]] if key is KEEPER else [[b"1"], [b"2"], []]
+    assert with_bob(tmp_path, lambda street: street.run("ann", work, key)) == expected
+
+
+async def held_by_bob(street):
+    await asyncio.sleep(60)
+    return (await street.circle.run("bob", lambda client: client.link.ask(Status(), StatusReply))).size_bytes
+
+
+async def cut_off():
+    yield noise(3 << 20)
+    raise CapsaError("The client left.")
+
+
+@pytest.mark.parametrize(
+    "upload",
+    [
+        lambda program: program.put("b/large", noise(5 << 20)),
+        lambda program: put.write(program.connection, "b/large", noise(5 << 20), HTTP, ignore_progress),
+        lambda program: _write(program, cut_off()),
+    ],
+    ids=["object", "HTTP", "cut off"],
+)
+def test_an_upload_that_is_not_committed_leaves_no_blocks_at_the_holder(tmp_path, upload):
+    async def main(street):
+        street.circle.change("bob", capacity=4 << 20)
+        await restart(street, "bob")
+        await street.circle.met()
+        assert isinstance(await street.circle.attempt("ann", street.as_program("ann", upload)), CapsaError)
+        assert await held_by_bob(street) < 10_000
+        await street.run("ann", lambda program: program.put("b/fits", noise(2 << 20, "other")))
+
+    with_bob(tmp_path, main)
+
+
+async def _write(program, pieces):
+    await (await program.view()).write("b/large", pieces, len, Labels)
+
+
+def test_blocks_stay_at_the_holder_while_an_upload_can_be_resumed_or_if_they_were_ever_claimed(tmp_path):
+    old, new = noise(1 << 20), noise(1 << 20, "new")
+
+    async def main(street):
+        async def work(program):
+            await program.put("b/k", old)
+            await program.delete("b/k")
+            view = await program.view()
+            upload = await program.uploads.begin(view, "b/k", (), 0, None)
+            for number, data in enumerate((old, new), 1):
+                await program.uploads.add_part(view, upload, number, pieces_of(data), len, Labels)
+            assert await held_by_bob(street) > 2 << 20
+            await program.uploads.abort(view, upload)
+            assert 1 << 20 < await held_by_bob(street) < 3 << 19
+
+        await street.run("ann", work)
+
+    with_bob(tmp_path, main)
