@@ -26,7 +26,7 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
         try:
             await job()
         except (CapsaError, OSError) as error:
-            _log.log(level, "%s: %s", what, error)
+            _log.log(level, "%s: %r", what, error)
         except Exception:  # noqa: BLE001 - the files of others matter more
             _log.exception("%s", what)
 

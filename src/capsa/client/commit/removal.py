@@ -64,7 +64,7 @@ class Remover:
         *,
         spared_folders: Container[str] = (),
     ) -> AsyncIterator[Removed]:
-        """Remove all versions of each key, or the one that `version` names (by key); yield the outcomes in order.
+        """Remove all versions of each key, or the one that `version` names (by key); yield an outcome for each.
 
         A key that does not hold what is `expected` when its removal is recorded fails of a `SurpriseError`.
         A key that fails (it is empty, or a version is retained) keeps all its versions, and does not stop the rest.

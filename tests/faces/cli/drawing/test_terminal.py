@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import os
 from collections.abc import Callable
 
 import pytest
@@ -35,7 +34,8 @@ def resize(monkeypatch: pytest.MonkeyPatch) -> Callable[[int, int], None]:
     """Gives every terminal another size."""
 
     def change(columns: int, lines: int) -> None:
-        monkeypatch.setattr("shutil.get_terminal_size", lambda: os.terminal_size((columns, lines)))
+        monkeypatch.setenv("COLUMNS", str(columns))
+        monkeypatch.setenv("LINES", str(lines))
 
     change(40, 24)
     return change
