@@ -3,21 +3,33 @@
 from __future__ import annotations
 
 import asyncio
+import io
 
 import pytest
 
 from capsa.client.commit.changes import UNPLACED, Change, ChangeSet
 from capsa.client.scan.jobs import PutOptions, ignore_progress
+from capsa.client.scan.sources import StreamSource
 from capsa.client.snapshots.added_files import find_added, remove_added
 from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.catalog.gaps import Gap
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.markers import Marker
 from capsa.errors import IncompleteError
+from capsa.runtime import loop_time
+from capsa.testing.world.sources import START
 from tests.client.snapshots.test_rewind import FURTHER, NOTE, Story, story
 
 pytestmark = pytest.mark.gate
 KEPT = {"docs/note", "docs/thesis"}
+
+
+@pytest.fixture(autouse=True)
+def files_are_modified_when_they_are_stored(monkeypatch):
+    def content(data):
+        return StreamSource(io.BytesIO(data), size=len(data), mtime_ns=int((START + loop_time()) * 10**9))
+
+    monkeypatch.setattr("capsa.testing.world.members.Content", content)
 
 
 async def undo(ann, meanwhile=None):
@@ -155,8 +167,10 @@ async def test_a_file_that_was_stored_in_time_but_arrived_late_stays(world):
     for name in ("ann", "ben"):
         ann.circle.start(name)
     await ann.circle.met()
+    await ann.circle.put("laptop", {"docs/new": b"new"})
     await asyncio.sleep(40)
-    assert "reached the other computers later" in (await undo(ann))["docs/offline"]
+    done = await undo(ann)
+    assert "modification time is earlier" in done["docs/offline"] and done["docs/new"] is None
 
 
 @story

@@ -1,7 +1,7 @@
 """Find the files that were added since an earlier catalog, and move them to the bin.
 
 That a file is missing from the earlier catalog does not prove that it is new: it may have had another name, and that
-catalog has only the computers of which a holder has kept a head. Such files are never removed.
+catalog has only the heads that had reached a holder. Such files are never removed.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ ConfirmRemoval: TypeAlias = Callable[[Sequence[str]], Awaitable[None]]
 """Is given the paths of the files that are about to be removed, and raises an error to prevent that."""
 
 _UNKNOWN: Final = "no catalog of that time is known of the computer that stored it, so it may be older"
-_LATE: Final = "it was stored before that time, and reached the other computers later"
+_OLDER: Final = "its modification time is earlier, so it may have been stored by then"
 _MOVED: Final = "it may have been moved here, and was not restored under its earlier name"
 _HIDDEN: Final = "it also has versions that were hidden at that time"
 
@@ -69,7 +69,6 @@ async def _find_reasons_to_keep(
 ) -> dict[str, str]:
     """Return, by path, why the removal of a file could take away content that was stored at that time."""
     known = past.roots.keys() - {head.device for head in today.branches}  # `past` has only one branch of a fork
-    idle = {device for device, head in today.newest.items() if head.created < before}
     digests = {one.digest for view in added for one in view.versions if one.size}
     moved = set[bytes]()
     async for view in today.scan_removed():
@@ -83,10 +82,10 @@ async def _find_reasons_to_keep(
         # Removed entries count, too: compaction records a version again under the name of the computer that runs it.
         if any(one.dot.device not in known for one in (*view.versions, *view.removed)):
             reasons[view.key] = _UNKNOWN
-        elif any(one.dot.device in idle for one in view.versions):
-            reasons[view.key] = _LATE
         elif any(one.digest in moved for one in view.versions):
             reasons[view.key] = _MOVED
         elif earlier[view.key].versions:
             reasons[view.key] = _HIDDEN
+        elif any(one.mtime_ns < before * 10**9 for one in view.versions):
+            reasons[view.key] = _OLDER
     return reasons
