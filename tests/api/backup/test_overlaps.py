@@ -13,7 +13,7 @@ from capsa.api.schedule.folders import backup, kept_rules
 from capsa.api.schedule.resume import resume_backup
 from capsa.api.view.access_keys import AccessKeys, new_access_key
 from capsa.core.access import Right
-from capsa.errors import RefusedError
+from capsa.errors import RefusedError, UnreachableError
 from tests.api.household import fill, household
 from tests.faces.cli.inprocess import run, run_well
 
@@ -40,19 +40,20 @@ def save_key(root, name="phone", folder="photos/phone", expires=None):
 
 def test_a_key_for_writing_into_a_backup_is_refused(home, photos):
     run_well(home, "backup", photos, "--as", "ann/photos")
-    for folder in ("ann", "ann/photos/", "s3://ann/photos/phone"):
+    for folder in ("ann/photos/", "s3://ann/photos/phone"):
         refused = run(home, "access", "add", "phone", "--folder", folder)
         assert refused.code == 7 and "overlaps the backup ann/photos" in refused.stderr
     assert not AccessKeys(home).all()
     assert "backup" not in run_well(home, "access", "add", "beside", "--folder", "ann/photos2").stderr
     assert "backup" not in run_well(home, "access", "add", "viewer", "--folder", "ann", "--can", "read").stderr
     assert "can only read the backup ann/photos" in run_well(home, "access", "add", "all", "--all-folders").stderr
+    assert "can only read the backup ann/photos" in run_well(home, "access", "add", "above", "--folder", "ann").stderr
     assert "access key" not in str(run_well(home, "status").last["reasons"])
 
 
 def test_a_new_backup_that_would_shut_out_a_program_is_refused(home, photos):
     save_key(home)
-    for options in ([], ["--adopt"], ["--dry-run"], ["--daily", "03:00"], ["--as", "photos/phone/more"]):
+    for options in ([], ["--adopt"], ["--dry-run"], ["--daily", "03:00"], ["--as", "photos/phone"]):
         refused = run(home, "backup", photos, *options)
         assert refused.code == 7 and "the access key phone" in refused.stderr
     with capsa.Client(home) as client, pytest.raises(RefusedError, match="the access key phone"):
@@ -86,6 +87,14 @@ def test_a_backup_is_not_taken_for_new_while_snapshots_cannot_be_read(home, phot
     save_key(home)
     monkeypatch.setattr("capsa.api.backup.overlaps.find_unreadable", find_unreadable)
     assert OVERLAP in run_well(home, "backup", photos).stderr
+
+
+def test_a_key_is_made_while_the_catalog_cannot_be_read(home, monkeypatch):
+    async def read_all(connection):
+        raise UnreachableError("The bucket does not answer.")
+
+    monkeypatch.setattr("capsa.api.snapshots.listing._read_all", read_all)
+    assert "cannot be read now" in run_well(home, "access", "add", "nas", "--folder", "nas").stderr
 
 
 def test_with_locked_keys_the_schedule_is_checked_and_no_passphrase_is_needed(tmp_path, photos):

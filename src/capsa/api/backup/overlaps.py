@@ -1,7 +1,8 @@
 """Keep backups and the folders of programs apart, because programs can only read a backed-up folder.
 
-Of a backup and an access key that may write, whichever is set up second is refused. A key for all folders is only
-reported, and so is an overlap that exists already. Read-only and expired keys conflict with nothing.
+If the folder of a key that may write lies in a backup, whichever is set up second is refused. A key that also reaches
+other folders is only reported, and so is an overlap that exists already. Read-only and expired keys conflict with
+nothing.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.snapshots.listing import find_backed_up, find_unreadable
 from capsa.core.access import AccessKey
-from capsa.core.files.names import overlap
+from capsa.core.files.names import lies_in, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, LockedError, RefusedError
 
@@ -29,6 +30,11 @@ class Overlap(Struct, frozen=True):
 
     key: AccessKey
     backup: str
+
+    @property
+    def shuts_out(self) -> bool:
+        """Whether the program can write nowhere."""
+        return bool(self.key.folder) and lies_in(self.key.folder, self.backup)
 
     @property
     def message(self) -> str:
@@ -45,25 +51,27 @@ def find_overlaps(connection: HomeConnection, backups: Iterable[str]) -> list[Ov
 async def check_new_access_key(connection: HomeConnection, key: AccessKey) -> list[str]:
     """Return warnings about a key that is to be saved. Asks for no passphrase.
 
-    Raises `RefusedError` if it is for writing to a folder that overlaps a backup.
+    Raises `RefusedError` if it is for writing to a folder that lies in a backup.
     """
     warnings = list[str]()
     if key.may_write(connection.clock.now()):
-        with suppress(LockedError):
+        try:
             opened = connection.opened or await unlock_with(None)(connection.home, connection.link)
-            connection = replace(connection, opened=opened)
-        overlaps = _pair([key], await find_backed_up(connection))
-        if overlaps and key.folder:
+            backups = await find_backed_up(replace(connection, opened=opened))
+        except CapsaError as error:
+            backups = await find_backed_up(replace(connection, opened=None))
+            cause = "Your keys are locked" if isinstance(error, LockedError) else "Your snapshots cannot be read now"
+            warnings.append(
+                f"{cause}, so only this computer's scheduled backups were checked for an overlap with this key. "
+                "'capsa status' checks the other backups once it can."
+            )
+        overlaps = _pair([key], backups)
+        if refused := [one for one in overlaps if one.shuts_out]:
             raise RefusedError(
-                f"{key.folder} overlaps the backup {overlaps[0].backup}, which programs can only read.",
+                f"{key.folder} overlaps the backup {refused[0].backup}, which programs can only read.",
                 "Choose a folder outside the backup, or make a key that can only read.",
             )
         warnings += [one.message for one in overlaps]
-        if connection.opened is None:
-            warnings.append(
-                "Your keys are locked, so only this computer's scheduled backups were checked for an overlap with "
-                "this key. After 'capsa unlock', 'capsa status' checks the other backups."
-            )
     return warnings
 
 
@@ -71,7 +79,7 @@ async def check_backup_folder(connection: HomeConnection, folder: str) -> list[s
     """Return warnings about backing up into a folder; raise `RefusedError` if a new backup would shut out a program."""
     if not (overlaps := find_overlaps(connection, [folder])):
         return []
-    named = [one for one in overlaps if one.key.folder]
+    named = [one for one in overlaps if one.shuts_out]
     if folder in await find_backed_up(connection) or await _may_hide_backups(connection):
         return [one.message for one in named]
     if named:
@@ -90,7 +98,7 @@ async def check_overlaps(connection: HomeConnection, patience: float | None) -> 
         with suppress(CapsaError, TimeoutError):  # other findings report a catalog that cannot be read
             async with asyncio.timeout(patience):
                 overlaps = _pair(keys, await find_backed_up(connection))
-            return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps]
+            return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shuts_out]
     return []
 
 
