@@ -18,6 +18,8 @@ from capsa.core.ids import NodeId
 PERIOD_SECONDS: Final = 30 * 86400.0
 RATE_MIN: Final = 1024 * 1024
 """Bytes a second at the least, so that a small store is read within hours."""
+METERED_RATE_MIN: Final = 4096
+"""The same for a store in a bucket, whose service may allow only so many requests a day."""
 HASTE_MAX: Final = 8
 """A pass may be so many times faster than an even one, since a home may run only a few hours a day."""
 _PORTION: Final = 0.7
@@ -74,11 +76,11 @@ class ScrubProgress(msgspec.Struct, frozen=True, array_like=True):
         """Return this as it is stored at Unix time `now`."""
         return replace(self, noted=max(1, int(now)))
 
-    def rate(self, held: int, period: float) -> float:
+    def rate(self, held: int, period: float, least: float = RATE_MIN) -> float:
         """Return the bytes a second at which the current pass should go on, in a store that holds `held` bytes."""
         left_seconds = max(1.0, period * _PORTION - self.elapsed)
         wanted = max(0, held - self.read) / left_seconds
-        return max(RATE_MIN, min(wanted, HASTE_MAX * held / period))
+        return max(least, min(wanted, HASTE_MAX * held / period))
 
     def percent(self, held: int) -> int:
         """Return how much of the pass is done: 100 once it is over, 0 before the first."""

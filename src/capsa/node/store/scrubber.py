@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from capsa.core.store.scrub import ScrubProgress
+from capsa.core.store.scrub import METERED_RATE_MIN, RATE_MIN, ScrubProgress
 from capsa.node.context import Component, NodeContext
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import loop_time
@@ -70,8 +70,8 @@ class Scrubber(Component):
         if not progress.under_way:
             progress = progress.begun(self._clock.now())
         held = (await self._store.stats()).size_bytes
-        rate = progress.rate(held, period)
-        looked = await self._store.scrub(progress.position, int(rate * STEP_SECONDS))
+        rate = progress.rate(held, period, RATE_MIN if self._storage.bucket is None else METERED_RATE_MIN)
+        looked = await self._store.scrub(progress.position, int(max(rate, RATE_MIN) * STEP_SECONDS))
         progress = progress.stepped(looked.position, looked.size_bytes, len(looked.damaged), self._clock.now())
         await self._note(progress, at_once=bool(looked.damaged) or not progress.under_way)
         if looked.damaged:
