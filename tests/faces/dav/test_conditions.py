@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import capsa
+from capsa.faces.dav.locks import SHARED_MAX
 from tests.faces.cli.inprocess import run_well
 from tests.faces.dav.conftest import ALL, LOCK, Drive, patch
 
@@ -57,6 +58,32 @@ def test_a_condition_without_a_url_is_about_the_source_and_one_with_a_url_can_gu
     drive(201, "PUT", "draft", b"its lock did not stay")
 
 
+def test_a_locked_draft_does_not_replace_a_document_whose_lock_has_ended(drive):
+    ended, held = (drive.lock(201, name)["if_"] for name in ("doc", "draft"))
+    drive(204, "UNLOCK", "doc", lock_token=ended.strip("()"))
+    drive(204, "PUT", "doc", b"newer")
+    drive.move(412, "draft", "doc", if_=f"<{drive.path('draft')}> {held} <{drive.path('doc')}> {ended}")
+    assert drive.read("doc") == b"newer"
+
+
+def test_an_etag_may_lack_its_quotes(drive):
+    tag = drive(201, "PUT", "a", b"old").headers["etag"].strip('"')
+    drive(412, "PUT", "a", b"new", if_none_match=tag)
+    drive(204, "PUT", "a", b"new", if_match=tag)
+
+
+def test_the_locks_in_a_replaced_folder_end_and_shared_locks_have_a_limit(drive):
+    for name in ("a", "b"):
+        drive(201, "MKCOL", name)
+    drive.move(204, "a", "b", if_=f"<{drive.path('b/x')}> {drive.lock(201, 'b/x')['if_']}")
+    drive(201, "PUT", "b/x", b"")
+    shared = LOCK.replace(b"exclusive", b"shared")
+    for _ in range(SHARED_MAX):
+        drive(200, "LOCK", "b/x", shared)
+    for name in ("b", "b/x"):
+        drive(507, "LOCK", name, shared)
+
+
 def test_any_shared_lock_will_do_and_a_lock_on_a_folder_alone_protects_its_names(drive):
     other = Drive(drive.home, drive.url, "--folder", drive.folder, *ALL, folder=drive.folder)
     drive(201, "PUT", "a", b"")
@@ -98,9 +125,10 @@ def test_a_key_that_cannot_delete_renames_its_uploads_and_nothing_else(drive):
     phone(201, "PUT", ".keys.1570199177", b"keys")
     phone.move(201, ".keys.1570199177", "keys")
     drive(201, "PUT", "of another", b"")
-    for name in ("p.jpg", "of another"):
+    drive(201, "PUT", "thesis.new", b"")
+    for name in ("p.jpg", "of another", "thesis.new"):
         phone.move(403, name, "scrambled")
-    assert (drive.names(), drive.binned()) == (["keys", "of another", "p.jpg"], [])
+    assert (drive.names(), drive.binned()) == (["keys", "of another", "p.jpg", "thesis.new"], [])
 
 
 def test_a_folder_with_a_retained_file_is_not_deleted_in_part(drive):

@@ -298,8 +298,11 @@ class DriveView:
         """Whether a file still has the temporary name of an upload. A program that may only add can rename it."""
         if item.version is None or item.kind is not Kind.FILE:
             return False
-        is_new = self._saves.writer_of(item.key) == self.guard.key.id and self._is_fresh(item.version)
-        return is_draft(item.key) or (is_new and len((await self._view.sight.contents.look_up(item.key)).versions) == 1)
+        writer = self._saves.writer_of(item.key)
+        is_only_version = len((await self._view.sight.contents.look_up(item.key)).versions) == 1
+        if writer == self.guard.key.id:
+            return is_draft(item.key) or (is_only_version and self._is_fresh(item.version))
+        return writer is None and is_draft(item.key) and is_only_version  # the node may have restarted meanwhile
 
     async def _take_back(self, draft: Item, key: str) -> None:
         """Restore the history of a file that was deleted a moment ago for this draft, below the draft."""

@@ -13,7 +13,7 @@ from capsa.api.view.drive import DriveView, as_seen
 from capsa.api.view.tree import Item
 from capsa.client.catalog.versions import Expected
 from capsa.core.files.names import SEPARATOR
-from capsa.faces.dav.if_header import parse_if
+from capsa.faces.dav.if_header import ConditionList, parse_if
 from capsa.faces.dav.locks import Lock, Locks
 from capsa.faces.dav.properties import Facts, etag_of
 from capsa.faces.dav.requests import DavError, path_in, path_of
@@ -103,15 +103,29 @@ class Call:
         if not holds or (self._lists and not await self._any_list_holds()):
             raise DavError(412, "The file or its lock is not as this request expects.")
 
-    async def _any_list_holds(self) -> bool:
+    async def _any_list_holds(self, only_about: str | None = None) -> bool:
         for one in self._lists:
-            key, facts = (self.key, self.facts) if one.url is None else await self.look_up(path_in(one.url))
+            key, facts = await self._subject_of(one)
             # A lock on a folder alone also protects the names in it, and clients send its token without a URL.
             locks = {lock.token for place in (key, _folder_of(key)) for lock in self.own_locks(place)}
-            if one.holds(locks, None if facts is None else facts.etag):
-                self._insisted_on.add(key)
+            if only_about in (None, key) and one.holds(locks, None if facts is None else facts.etag):
+                if any(condition.etag for condition in one.conditions):
+                    self._insisted_on.add(key)
                 return True
         return False
+
+    async def check_destination(self, key: str) -> None:
+        """Raise 412 if the header `If` has lists about a destination, and none of them holds.
+
+        RFC 4918 is content with a list that holds for the source. But then a program whose lock on a document has ended
+        would move its draft over newer work.
+        """
+        subjects = [await self._subject_of(one) for one in self._lists]
+        if any(subject == key for subject, _ in subjects) and not await self._any_list_holds(key):
+            raise DavError(412, "The destination or its lock is not as this request expects.")
+
+    async def _subject_of(self, one: ConditionList) -> tuple[str, Facts | None]:
+        return (self.key, self.facts) if one.url is None else await self.look_up(path_in(one.url))
 
     def expected(self, key: str, facts: Facts | None) -> Expected | None:
         """Return the check that a file is still the one for which the conditions held, if any is about it."""

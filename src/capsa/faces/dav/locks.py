@@ -15,6 +15,8 @@ from capsa.runtime import Entropy
 
 LOCKS_MAX: Final = 1000
 """For each program."""
+SHARED_MAX: Final = 32
+"""Of the shared locks on one file or folder, including those on the folders around it: each listing repeats them."""
 SECONDS_MAX: Final = 3600
 """After which a lock ends unless it is refreshed: its program may have crashed."""
 
@@ -71,6 +73,8 @@ class Locks:
             raise DavError(423, "This is locked, or being written.", condition="no-conflicting-lock")
         if sum(one.principal == lock.principal for one in self._all()) >= LOCKS_MAX:
             raise DavError(507, f"A key can hold {LOCKS_MAX:,} locks.")
+        if max(len(self.covering(key)) for key in {lock.key, *(one.key for one in others)}) >= SHARED_MAX:
+            raise DavError(507, f"A file or folder can have {SHARED_MAX} shared locks.")
         lock.token = UUID(bytes=self._entropy.take(16), version=4).urn
         self.refresh(lock, seconds)
         self._by_key.setdefault(lock.key, []).append(lock)
@@ -84,7 +88,13 @@ class Locks:
 
     def release_under(self, key: str) -> None:
         """End the locks on a key that is gone, and on all that lay in it."""
-        for lock in (*self._by_key.get(key, ()), *self._inside(key)):
+        for lock in self._by_key.get(key, ()):
+            self.release(lock)
+        self.release_inside(key)
+
+    def release_inside(self, key: str) -> None:
+        """End the locks on all that lay in a folder that is gone or replaced."""
+        for lock in self._inside(key):
             self.release(lock)
 
     def check(self, key: str, principal: str, tokens: Container[str], *, inside: bool = False) -> None:

@@ -21,6 +21,7 @@ from capsa.faces.dav.locks import Lock
 from capsa.faces.dav.properties import (
     BEGIN,
     END,
+    LOCKS,
     XML,
     Facts,
     describe,
@@ -69,7 +70,8 @@ async def find_properties(call: Call) -> Response:
     await call.check_conditions()
 
     def told(one: Facts, at: str) -> str:
-        return describe(one, at, wanted, describe_locks(locks.covering(one.item.key), locks.now()))
+        held = locks.covering(one.item.key) if wanted.names is None or LOCKS in wanted.names else ()
+        return describe(one, at, wanted, describe_locks(held, locks.now()))
 
     if depth == "0" or not facts.is_folder:
         return Response(document("multistatus", told(facts, href)), 207, media_type=XML)
@@ -176,9 +178,11 @@ async def carry(call: Call) -> Response:
         raise DavError(403, "Nothing can be copied or moved onto itself, or into itself.")
     await call.check_folder_of(target)
     await call.check_conditions()
-    if found is not None and not may_overwrite:
-        raise DavError(412, "The destination exists.")
-    call.check_unlocked(target, changes_name=found is None or found.is_folder)
+    if found is not None:
+        if not may_overwrite:
+            raise DavError(412, "The destination exists.")
+        await call.check_destination(target)
+    call.check_unlocked(target, changes_name=found is None or found.is_folder or facts.is_folder)
     if move:
         call.check_unlocked(call.key, changes_name=True)
     there = None if found is None or target in call.share.scratch.files else found.item
@@ -193,6 +197,7 @@ async def carry(call: Call) -> Response:
         async with _unless_gone(call):
             await drive.carry(facts.item, target, there, move=move, expected=expected)
         call.share.scratch.files.pop(target, None)
+    call.share.locks.release_inside(target)
     if move:
         _forget(call.share, call.key)
     return Response(status_code=201 if found is None else 204)

@@ -79,13 +79,14 @@ _NONE: Final = Conditions()
 
 
 def parse_tags(text: str | None) -> frozenset[str] | None:
-    """Return the ETags in a header, as they are written.
+    """Return the ETags in a header, with their quotes, which some programs leave out.
 
     Weak ones count as strong, because web servers in front make them of ours when they compress.
     """
     if text is None:
         return None
-    return frozenset(tag.strip().removeprefix("W/") for tag in text.split(",") if tag.strip())
+    tags = (tag.strip().removeprefix("W/").strip('"') for tag in text.split(",") if tag.strip())
+    return frozenset(tag if tag == "*" else f'"{tag}"' for tag in tags)
 
 
 def parse_date(text: str | None) -> int | None:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from msgspec.structs import replace
-
 from capsa.api.view.objects import Condition
 from capsa.core.catalog.entries import VersionEntry
 from capsa.faces.http.conditions import Conditions, Validators, parse_tags
@@ -21,7 +19,7 @@ def validators_of(version: VersionEntry) -> Validators:
 
 def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str = "") -> bool:
     """Whether a reader has this version already; raises if it insists on another. Its headers begin with `prefix`."""
-    if not (conditions := _parse(headers, reads=True, prefix=prefix)):
+    if not (conditions := Conditions.parse(headers, reads=True, prefix=prefix)):
         return False
     _insist(conditions.is_expected(current := validators_of(version)))
     return conditions.is_known(current)
@@ -34,7 +32,7 @@ def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
 
 def write_condition(headers: Mapping[str, str]) -> Condition | None:
     """Return what a request insists on of the object that it overwrites."""
-    conditions = _parse(headers, reads=False)
+    conditions = Conditions.parse(headers, reads=False)
 
     def check(version: VersionEntry | None) -> None:
         if version is None and conditions.match is not None:
@@ -50,21 +48,10 @@ def delete_condition(etag: str | None, modified: float | None, size: str | None)
 
     def check(version: VersionEntry | None) -> None:
         if version is not None:
-            _insist(Conditions(_quoted(parse_tags(etag))).is_expected(validators_of(version)))
+            _insist(Conditions(parse_tags(etag)).is_expected(validators_of(version)))
             _insist(wanted_size in (None, version.size) and (modified is None or int(modified) == modified_at(version)))
 
     return None if (etag, modified, size) == (None, None, None) else check
-
-
-def _parse(headers: Mapping[str, str], *, reads: bool, prefix: str = "") -> Conditions:
-    parsed = Conditions.parse(headers, reads=reads, prefix=prefix)
-    return replace(parsed, match=_quoted(parsed.match), none_match=_quoted(parsed.none_match))
-
-
-def _quoted(tags: frozenset[str] | None) -> frozenset[str] | None:
-    """Return ETags with their quotes, which S3 lets programs leave out."""
-    bare = (tag.strip('"') for tag in tags or ())
-    return tags and frozenset(tag if tag == "*" else f'"{tag}"' for tag in bare)
 
 
 def _insist(holds: bool) -> None:
