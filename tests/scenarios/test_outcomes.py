@@ -14,12 +14,14 @@ from capsa.api.view.top_folders import change_rules
 from capsa.client.commit.recorder import NoHolderError
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
+from capsa.core.claims import make_release
 from capsa.core.control.claims import Adopt
-from capsa.core.control.commands import Commit, Keep, PublishHead, Stage
+from capsa.core.control.commands import Commit, Done, EndClaims, Keep, PublishHead, Stage
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.files.pages import Kind
 from capsa.core.files.safe_saves import SafeSaves
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, NoSpaceError
+from capsa.node.members.membership import Members
 from capsa.runtime import loop_time
 from capsa.testing.world.inspection import lose_disk
 from capsa.testing.world.members import Circle
@@ -276,6 +278,76 @@ def test_readers_see_the_old_state_until_the_holder_has_confirmed_and_a_deletion
     with_bob(tmp_path, main)
 
 
+class AtOffer(Steps):
+    """Calls `strike` when the first head is offered."""
+
+    def asked(self, home, message):
+        if isinstance(message, PublishHead) and message.needs_holder:
+            self._step()
+
+
+def test_a_write_that_is_refused_after_the_node_restarted_is_not_recovered(tmp_path):
+    async def main(street):
+        circle, network, offered = street.circle, street.world.network, asyncio.Event()
+        before = await street.run("ann", fill)
+        circle.observer = AtOffer(0, lambda: (strike(street, "holder is mute"), offered.set()))
+
+        async def restart_alone():
+            await offered.wait()
+            await asyncio.sleep(1)
+            await circle.host("ann").stop()
+            network.partition(["bob"], ["ann"])
+            circle.start("ann")
+
+        request = street.as_program("ann", REQUESTS["moved folder"])
+        answer, _ = await asyncio.gather(circle.attempt("ann", request), restart_alone())
+        network.heal()
+        await circle.met()
+        await asyncio.sleep(60)
+        assert isinstance(answer, NoHolderError) and await recovered_state(street) == before
+
+    with_bob(tmp_path, main)
+
+
+def test_a_write_that_was_never_answered_does_not_undo_a_later_deletion(tmp_path):
+    async def main(street):
+        circle, network = street.circle, street.world.network
+        before = await street.run("ann", fill)
+
+        def kill():
+            strike(street, "holder is mute")
+            asyncio.get_running_loop().call_later(1, circle.power_off, "ann")
+
+        circle.observer = AtOffer(0, kill)
+        assert await circle.attempt("ann", street.as_program("ann", lambda program: program.put("b/z", b"z"))) is None
+        network.partition(["bob"], ["ann"])
+        await restart(street, "ann")
+        await street.run("ann", lambda program: program.delete("b/z"))
+        network.heal()
+        await circle.met()
+        await asyncio.sleep(30)
+        assert await street.run("ann", state_of) == before
+
+    with_bob(tmp_path, main)
+
+
+def test_a_write_that_was_refused_for_a_full_disk_does_not_appear_after_a_restart(tmp_path, monkeypatch):
+    async def publish(*arguments):
+        raise NoSpaceError("The disk is full.")
+
+    async def main(street):
+        before = await street.run("ann", fill)
+        street.circle.observer = AtOffer(0, lambda: monkeypatch.setattr(Members, "publish", publish))
+        answer = await street.circle.attempt("ann", street.as_program("ann", REQUESTS["small object"]))
+        monkeypatch.undo()
+        await restart(street, "ann")
+        await street.circle.met()
+        await asyncio.sleep(10)
+        assert isinstance(answer, NoSpaceError) and await street.run("ann", state_of) == before
+
+    with_bob(tmp_path, main)
+
+
 @pytest.mark.parametrize("key", [KEEPER, DESTROYER], ids=["hides", "deletes"])
 def test_a_folder_that_takes_the_place_of_another_has_only_its_own_files(tmp_path, key):
     async def work(program):
@@ -314,6 +386,26 @@ def test_an_upload_that_is_not_committed_leaves_no_blocks_at_the_holder(tmp_path
         assert isinstance(await street.circle.attempt("ann", street.as_program("ann", upload)), CapsaError)
         assert await held_by_bob(street) < 10_000
         await street.run("ann", lambda program: program.put("b/fits", noise(2 << 20, "other")))
+
+    with_bob(tmp_path, main)
+
+
+def test_another_member_cannot_abandon_an_upload(tmp_path):
+    async def main(street):
+        circle = street.circle
+
+        async def work(program):
+            await program.put("b/first", b"1")
+            view = await program.view()
+            upload = await program.uploads.begin(view, "b/k", (), 0, None)
+            part = await program.uploads.add_part(view, upload, 1, pieces_of(noise(3 << 20)), len, Labels)
+            note = make_release(circle.members["bob"].keys.signing, circle.network, [upload.claim])
+            await circle.run("bob", lambda client: client.link.ask(EndClaims(note.signed), Done))
+            await asyncio.sleep(10)
+            await program.uploads.complete(await program.view(), upload, [part], Labels(), None)
+            assert await program.history("b/k") == [noise(3 << 20)]
+
+        await street.run("ann", work)
 
     with_bob(tmp_path, main)
 

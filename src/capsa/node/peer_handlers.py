@@ -64,6 +64,7 @@ from capsa.core.peers.floods import Work
 from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.peers.rumours import ProbeFor, ProbePing
 from capsa.core.publications import ComparePublications, TradePublications
+from capsa.core.store.unclaimed import UnclaimedPuts
 from capsa.errors import (
     IntegrityError,
     NoSpaceError,
@@ -106,6 +107,7 @@ class PeerHandlers(Component):
         self._allowance = maintenance.allowance
         self._former_members = maintenance.former_members
         self._orphans = replication.orphans
+        self._unclaimed = UnclaimedPuts()
         self._reading_whole = asyncio.Lock()
         self._reading_heads = asyncio.Lock()
         self._handlers: Handlers = {
@@ -180,16 +182,18 @@ class PeerHandlers(Component):
 
     async def _put(self, session: Session, message: Put, payload: memoryview) -> Answer:
         self._check_stores()
-        owner = self._owner_of(session)
+        owner, claim = self._owner_of(session), ClaimId(message.claim)
         self._rebalancer.check_welcome(owner)
-        await self._former_members.check(ClaimId(message.claim))
+        await self._former_members.check(claim)
         batch = unpack(message.ids, message.sizes, payload)
+        self._unclaimed.note_put(claim, owner)
         try:
             async with self._limits.taking(owner, batch):
-                await self._guests.put(ClaimId(message.claim), batch)
+                await self._guests.put(claim, batch)
         except NoSpaceError as refusal:
-            await self._allowance.put(owner, ClaimId(message.claim), batch, refusal)
-        await self._collector.abandon_if_released(ClaimId(message.claim))
+            await self._allowance.put(owner, claim, batch, refusal)
+        if self._unclaimed.is_abandoned(claim):
+            await self._collector.abandon_released([claim])
         self._transfers.taken(session.peer.node, len(payload))
         return PutDone(), ()
 
@@ -269,6 +273,8 @@ class PeerHandlers(Component):
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
+        for item in part.items:
+            self._unclaimed.note_claimed(item.claim, part.owner)
         held = await self._held(asked)
         missing = tuple([index for index in message.indexes if part.ids[index] not in held])
         promised = [block for block in asked if block in held]
@@ -282,7 +288,7 @@ class PeerHandlers(Component):
             raise NotMemberError("The owner of this release is not a member of the network.")
         await self._store.release(note)
         await self._releases.ended(note)
-        await self._collector.abandon_released(note.claims)
+        await self._collector.abandon_released(self._unclaimed.note_released(note.claims, note.owner))
         return Released(), ()
 
     async def _get(self, session: Session, message: Get, payload: memoryview) -> Answer:

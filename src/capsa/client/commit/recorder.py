@@ -164,18 +164,10 @@ class Recorder:
         if (await self.contents()).partial:
             await self.transact(lambda _: asyncio.sleep(0))
 
-    async def supersede(self, pages: Sequence[ClaimId]) -> None:
-        """Publish the unchanged catalog in place of a withdrawn head, and release the claims of that head's `pages`.
-
-        Call it within the transaction of the withdrawn head. If it fails, the next head has the same effect.
-        """
-
-        async def publish(transaction: CatalogTransaction) -> None:
-            transaction.ended += pages
-            await transaction.merge([])
-
+    async def supersede(self) -> None:
+        """Supersede a withdrawn head now, from within its transaction. If this fails, the next transaction does it."""
         with suppress(CapsaError):
-            await self._once(publish)
+            await self._once(lambda _: asyncio.sleep(0))
 
     async def _once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         salvage = Salvage()
@@ -191,6 +183,11 @@ class Recorder:
                     continue
                 transaction = CatalogTransaction(self, before, taken, session, chain)
                 try:
+                    if taken.offered:  # the unchanged catalog supersedes that head, and releases its pages
+                        superseding = CatalogTransaction(self, before, taken, session, chain)
+                        superseding.ended += map(ClaimId, taken.offered)
+                        await superseding.merge([])
+                        continue
                     if await transaction.join_branches(reply.ended):
                         continue
                     if shares := await salvage.next_shares(before, taken, chain):
@@ -428,12 +425,15 @@ class CatalogTransaction:
         try:
             # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would
             # be the older one, and its entries would be reported as stored, but be in no catalog.
-            return await self._recorder.link.ask_on(self._session, request, HeadPublished)
+            published = await self._recorder.link.ask_on(self._session, request, HeadPublished)
         except CapsaError as error:
             if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError):
                 raise
-            await self._recorder.supersede([ClaimId(claim) for claim in request.written])
+            await self._recorder.supersede()
             raise (NoHolderError(self.entries[0].key) if isinstance(error, UnreachableError) else error) from None
+        if request.needs_holder and not published.members:  # a node of an older capsa still runs, and offers no head
+            raise NoHolderError(self.entries[0].key)
+        return published
 
     def _can_wait(self, replaced: Sequence[ClaimId]) -> bool:
         """Whether the node would remember these pages, and they are too few for a release of their own."""

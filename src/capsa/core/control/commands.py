@@ -315,6 +315,7 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     claims of pages that earlier heads replaced, to be released with the next one. The heads come as in `HeadsReply`.
     `folds` says what this home's catalog already holds of their catalogs; `revoked` names devices that were the
     owner's. A node that `keeps_replaced` also notes pages that a complete head replaces without releasing them.
+    `offered` are the claims of the pages of a head that was offered and not published: the next head must supersede it.
     """
 
     code = 115
@@ -326,6 +327,7 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     folds: Annotated[tuple[Fold, ...], Meta(max_length=LIST_MAX)] = ()
     revoked: Ids = ()
     keeps_replaced: bool = False
+    offered: PageClaims = ()
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):

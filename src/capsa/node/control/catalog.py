@@ -25,7 +25,6 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange
-from capsa.runtime import flat_task_group
 
 _SEQUENCE = "head sequence"
 _HEADS_SIZE_MAX: Final = 256 * 1024
@@ -119,6 +118,7 @@ class CatalogHandlers(Component):
             folds=self._members.folds()[:LIST_MAX],
             revoked=tuple(self._members.revoked()[:LIST_MAX]),
             keeps_replaced=True,
+            offered=self._offers.pages,
         ), ()
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:
@@ -152,11 +152,9 @@ class CatalogHandlers(Component):
 
     async def _offer(self, head: Head, request: c.PublishHead) -> int:
         """Send a head to the members, and keep it if one of them confirms it; return how many have it."""
-        self._offers.begin(request)
+        await self._offers.begin(request)
         try:
-            async with flat_task_group() as group:
-                group.create_task(self._offers.save(request))
-                told = await self._gossiper.spread(asking_back(self._news_of(head), head))
+            told = await self._gossiper.spread(asking_back(self._news_of(head), head))
             if not self._offers.confirmed[request.head]:
                 raise UnreachableError("No other computer confirmed the change.")
             await self._keep(head, request)

@@ -4,15 +4,19 @@ A write that promises a remote copy must not be visible while only this computer
 the members get it first, and the home publishes it once one of them sends it back. There are two other outcomes.
 
 - No member confirms it in time. The head is *withdrawn*, and the write is refused. A slow member may have it all the
-  same, so the command signs a head with a higher number and without the write.
+  same, and show it to the owner's other computers.
 - The node stops before it knows. The head stays *undecided*: the home publishes it if a member sends it back before
-  the next head is signed. Nobody was told an outcome, so either one is right.
+  the next transaction begins. Nobody was told an outcome, so either one is right.
+
+Until an offered head is published, every transaction begins by *superseding* it: it signs the unchanged catalog with a
+higher number.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control.commands import PublishHead
@@ -20,8 +24,13 @@ from capsa.core.messages import Sync
 from capsa.node.context import Component, NodeContext
 
 OFFER: Final = "offered head"
-"""Single value: the request to publish the last offered head. Publishing any head empties it."""
+"""Single value: the last `_Offer`. Publishing any head empties it."""
 _SIZE_MAX: Final = 16 * 1024 * 1024
+
+
+class _Offer(Struct, frozen=True, array_like=True):
+    request: PublishHead
+    is_withdrawn: bool = False
 
 
 class OfferedHeads(Component):
@@ -32,29 +41,33 @@ class OfferedHeads(Component):
         self.confirmed: dict[bytes, bool] = {}
         """By signed head: whether a member has sent it back."""
         self.undecided: PublishHead | None = None
+        self.pages: tuple[bytes, ...] = ()
+        """The claims of the pages that the last one wrote."""
 
     async def open(self) -> None:
         """Recall the head that was on offer when the node stopped."""
-        if request := await self._load_value(OFFER, PublishHead, size_max=_SIZE_MAX):
-            self.begin(request)
+        if offer := await self._load_value(OFFER, _Offer, size_max=_SIZE_MAX):
+            self._watch(offer)
 
-    def begin(self, request: PublishHead) -> None:
-        """Watch for a head that is about to be offered."""
-        self.confirmed[request.head] = False
-        self.undecided = request
-
-    async def save(self, request: PublishHead) -> None:
-        """Store the request, so that a restarted node does not take the head for that of another copy of this home."""
-        await self._save_value(OFFER, request)
+    async def begin(self, request: PublishHead) -> None:
+        """Store a head before it is offered, so that a restarted node does not take it for a published one."""
+        await self._save_value(OFFER, offer := _Offer(request))
+        self._watch(offer)
 
     async def withdraw(self, request: PublishHead) -> None:
         """Give up a head. Its claims wait for some days: the owner's other computers may have seen it."""
-        self.undecided = None
+        self._watch(offer := _Offer(request, is_withdrawn=True))
+        await self._save_value(OFFER, offer)
         await self._on_disk(self._state.claims.suspend, request.closes)
+
+    def _watch(self, offer: _Offer) -> None:
+        self.confirmed[offer.request.head] = False
+        self.undecided = None if offer.is_withdrawn else offer.request
+        self.pages = offer.request.written
 
     def clear(self) -> None:
         """Forget all offers, because a head was published."""
-        self.confirmed, self.undecided = {}, None
+        self.confirmed, self.undecided, self.pages = {}, None, ()
 
     def intercept(self, sync: Sync) -> Sync:
         """Note the offered heads in a member's message as confirmed, and return the message without them."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
@@ -19,7 +19,6 @@ from capsa.core.copies.cutoff import find_vanished
 from capsa.core.encoding import decode
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.store.collection import Allowance, Unconfirmed
-from capsa.core.store.segments import NO_CLAIM
 from capsa.errors import CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -42,8 +41,6 @@ _AT_ONCE: Final = 1024
 _IN_VAIN_MAX: Final = 3
 """How often blocks are asked for anew when some of each step were put or claimed meanwhile."""
 _ACTIVE_MANY: Final = 8192
-_RELEASED_MAX: Final = 256
-"""The claims that other nodes released last are remembered for late blocks."""
 _UNCONFIRMED: Final = "unconfirmed binning"
 _UNCONFIRMED_SIZE_MAX: Final = 4096
 
@@ -102,7 +99,6 @@ class Collector(Component):
         self._duplicates = peers.duplicates
         self._active = active
         self._former_members = former_members
-        self._released = deque[ClaimId](maxlen=_RELEASED_MAX)
         self._collecting = asyncio.Lock()
         self._compactor = PeriodicWorker(self._compact_all, pause=None, log=_log, failure="compaction postponed")
         self._compacting = asyncio.Lock()
@@ -268,15 +264,11 @@ class Collector(Component):
         """Do the same for claims that another node released. A block that any claim part has covered goes to the bin.
 
         Later blocks are still accepted under these claims, because a released claim is repaired while it is retained.
+        The unfinished puts of this home are never touched.
         """
-        claims = [claim for claim in claims if claim != NO_CLAIM]
-        self._released.extend(claims)
-        await self._abandon(self._storage.store, claims)
-
-    async def abandon_if_released(self, claim: ClaimId) -> None:
-        """Do so again for blocks that were still on their way when the release of their claim arrived."""
-        if claim in self._released:
-            await self._abandon(self._storage.store, [claim])
+        if claims:
+            own = set(await self._on_disk(self._state.claims.unfinished))
+            await self._abandon(self._storage.store, [claim for claim in claims if claim not in own])
 
     async def _abandon(self, store: BlockStore, claims: Sequence[ClaimId]) -> int:
         if size := await store.abandon(claims) if claims else 0:

@@ -1,0 +1,47 @@
+"""Decide whether a release abandons the blocks that were sent under a claim id that was never claimed.
+
+Such blocks have no signed owner yet, and every holder knows their claim id. So a release counts for them only if its
+owner is the only one who sent blocks under that id. Whatever is not remembered here expires in the ordinary way.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.core.ids import ClaimId, OwnerId
+from capsa.core.store.segments import NO_CLAIM
+
+PUTS_MAX: Final = 4096
+_RELEASED_MAX: Final = 256
+
+
+class UnclaimedPuts:
+    """The last claim ids under which other nodes sent blocks, and the last that were released."""
+
+    def __init__(self) -> None:
+        self._senders: dict[ClaimId, OwnerId | None] = {}
+        """None if nodes of several owners sent blocks."""
+        self._released = deque[tuple[ClaimId, OwnerId | None]](maxlen=_RELEASED_MAX)
+
+    def note_put(self, claim: ClaimId, sender: OwnerId) -> None:
+        """Note that blocks are about to be stored."""
+        if claim != NO_CLAIM and self._senders.setdefault(claim, sender) != sender:
+            self._senders[claim] = None
+        if len(self._senders) > PUTS_MAX:
+            del self._senders[next(iter(self._senders))]
+
+    def note_claimed(self, claim: ClaimId, owner: OwnerId) -> None:
+        """Note that the blocks are claimed now, so that a release need not look for unclaimed ones."""
+        if self._senders.get(claim) == owner:
+            del self._senders[claim]
+
+    def note_released(self, claims: Sequence[ClaimId], owner: OwnerId) -> list[ClaimId]:
+        """Note a release, and return the claims whose blocks it abandons."""
+        self._released.extend((claim, owner) for claim in claims)
+        return [claim for claim in claims if self._senders.get(claim) == owner]
+
+    def is_abandoned(self, claim: ClaimId) -> bool:
+        """Whether blocks that have just been stored were overtaken by their release."""
+        return (claim, self._senders.get(claim)) in self._released
