@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
@@ -49,6 +49,10 @@ def properties_of(item: Item) -> dict[str, str]:
     """Return the properties that programs gave an item, by their names."""
     filing = item.version and labels_of(item.version).filing
     return dict(filing.properties) if filing else {}
+
+
+ExpectedVersion: TypeAlias = Expected
+"""What `as_seen` returns."""
 
 
 def as_seen(item: Item | None) -> Expected:

@@ -9,9 +9,8 @@ from msgspec import Struct
 from starlette.requests import Request
 
 from capsa.api.view.door import Door
-from capsa.api.view.drive import DriveView, as_seen
+from capsa.api.view.drive import DriveView, ExpectedVersion, as_seen
 from capsa.api.view.tree import Item
-from capsa.client.catalog.versions import Expected
 from capsa.core.files.names import SEPARATOR
 from capsa.faces.dav.if_header import ConditionList, parse_if
 from capsa.faces.dav.locks import Lock, Locks
@@ -127,7 +126,7 @@ class Call:
     async def _subject_of(self, one: ConditionList) -> tuple[str, Facts | None]:
         return (self.key, self.facts) if one.url is None else await self.look_up(path_in(one.url))
 
-    def expected(self, key: str, facts: Facts | None) -> Expected | None:
+    def expected(self, key: str, facts: Facts | None) -> ExpectedVersion | None:
         """Return the check that a file is still the one for which the conditions held, if any is about it."""
         if key not in self._insisted_on or (facts is not None and facts.is_folder):
             return None
