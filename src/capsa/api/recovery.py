@@ -6,37 +6,64 @@ import os
 
 from msgspec.structs import replace
 
-from capsa.api.home.create import recovering, run_in_thread
+from capsa.api.home.create import RecoverySource, recovering, run_in_thread
 from capsa.api.home.folder import home_folder
 from capsa.api.home.recovery_phrase import read_phrase
 from capsa.api.members.replacement import replace_computer
 from capsa.api.results import RecoveredHome
 from capsa.api.schedule.backups import list_backups
-from capsa.core.members.cards import parse_card_or_invite
+from capsa.api.targets.addresses import BucketArguments, parse_address
+from capsa.api.targets.recovery import find_target_source
+from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.keys import OwnerKeys
+from capsa.core.members.cards import ContactCard, parse_card_or_invite
+from capsa.errors import NotFoundError, RefusedError
 
 
 def recover(
     phrase: str,
-    card: str,
+    card: str = "",
     home: str | os.PathLike[str] | None = None,
     *,
     name: str = "",
     passphrase: str | None = None,
     replaces: str = "",
+    source: str | os.PathLike[str] | None = None,
+    service: BucketArguments | None = None,
 ) -> RecoveredHome:
     """Make a further home of an owner, from the recovery words and a contact card or an invite, with all their files.
 
     `name` is what others see of this computer; without one, that is its owner's. `replaces` names a lost computer, as
     for `Client.replace`; if that raises, the home stays. A repeat in the same folder asks all members again.
+
+    With a `source`, no member need answer, and a target needs no card. `service` says how its bucket is reached.
     """
-    contact, entropy = parse_card_or_invite(card), read_phrase(phrase)
+    entropy, contact = read_phrase(phrase), parse_card_or_invite(card) if card or source is None else None
 
     async def come_back() -> RecoveredHome:
-        async with recovering(home_folder(home), entropy, contact, name=name, passphrase=passphrase) as (
-            connection,
-            found,
-        ):
+        store, known = (None, contact) if source is None else await find_source(source, service or {}, entropy, contact)
+        assert known is not None
+        recovery = recovering(home_folder(home), entropy, known, name=name, passphrase=passphrase, source=store)
+        async with recovery as (connection, found):
             replaced = (await replace_computer(connection, replaces)).node if replaces else ""
             return replace(found, replaced=replaced, backups=await list_backups(connection))
 
     return run_in_thread(come_back())
+
+
+async def find_source(
+    place: str | os.PathLike[str],
+    service: BucketArguments,
+    entropy: bytes,
+    card: ContactCard | None,
+    progress: Progress = ignore_progress,
+) -> tuple[RecoverySource, ContactCard]:
+    """Return the store at a place, and the card of its network: the given one, which may be newer, or its own."""
+    address = await parse_address(place, service)
+    if (target := await find_target_source(address, OwnerKeys.from_entropy(entropy), progress)) is None:
+        raise NotFoundError(
+            f"There is no target in {place}.", "Give the folder that has the folder capsa-target in it."
+        )
+    if card is not None and card.network != target.card.network:
+        raise RefusedError("The card and the target belong to different networks.", "Leave out the card.")
+    return target, card or target.card

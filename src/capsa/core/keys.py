@@ -69,6 +69,8 @@ class Label(StrEnum):
     UPLOAD_RECORD = "capsa/1 upload record"
     # The keys of a home's cache of thumbnails (HKDF info, from the catalog key).
     THUMBNAIL_CACHE = "capsa/1 thumbnail cache"
+    # The key and aad of the states on targets (HKDF info, from the catalog key).
+    TARGET_STATE = "capsa/1 target state"
     # The aad under which a passphrase's key seals the owner's entropy.
     KEYSTORE = "capsa/1 keystore"
     # Signatures; the kind of a signed value is the last word.

@@ -7,6 +7,8 @@ those before it:
 - `copies.stack`: which copies to make or drop (`copies`), and how single `blocks` travel
 - `maintenance`: the limits and the upkeep of this node's `store`
 
+Beside them, `targets` keeps copies on disks and in buckets.
+
 Two tables of handlers lead into these: `peer_handlers` for other nodes, `control` for the owner's commands. `state` has
 the tables of `state.db`, `periodic` the loop of background jobs, `observer` what goes into the event log.
 """

@@ -33,9 +33,11 @@ from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.peer_stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
+from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import Clock, Entropy, Workers, wait_at_most
 from capsa.stores.bucket.base import Bucket
 from capsa.stores.disk import Disk
+from capsa.stores.targets.contents import Places
 
 
 class Ready(Struct, frozen=True):
@@ -61,8 +63,12 @@ class Node:
         router: RouterLink | None = None,
         upload: RateLimit | None = None,
         bucket: Bucket | None = None,
+        places: Places | None = None,
     ) -> None:
-        """`upload` is the limit that the `transports` keep to, for the owner to change. A `bucket` has the store."""
+        """`upload` is the limit that the `transports` keep to, for the owner to change. A `bucket` has the store.
+
+        Targets are reached through `places`; without these, the node has none.
+        """
         self._config = config
         self.open_storage = partial(
             Storage.open, config, disk=disk, clock=clock, entropy=entropy, workers=workers, bucket=bucket
@@ -75,6 +81,7 @@ class Node:
         self._discovery = discovery
         self._router = router
         self._upload = upload
+        self._places = places
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
         """Answers a command, once the node is ready."""
@@ -109,7 +116,11 @@ class Node:
         replication = ReplicationStack(context, peers)
         await replication.open()
         maintenance = Maintenance(context, peers, replication)
-        control = CommandHandlers(context, peers, replication, maintenance, self.shutdown, self._upload)
+        targets = None
+        if self._places is not None:
+            targets = TargetKeeper(context, peers, replication, maintenance, self._places)
+            await targets.registry.open()
+        control = CommandHandlers(context, peers, replication, maintenance, targets, self.shutdown, self._upload)
         self._observer = NodeObserver(context, peers, replication, maintenance)
         handlers = PeerHandlers(context, peers, replication, maintenance)
         self.answer = control.handle
@@ -118,6 +129,8 @@ class Node:
         async with asyncio.TaskGroup() as group:
             group.create_task(context.storage.guests.run())
             group.create_task(peers.serve(handlers.handle, replication.met))
+            if targets:
+                group.create_task(targets.run())
             group.create_task(commands.run())
             await peers.listeners.listen()
             if config.control is not None:

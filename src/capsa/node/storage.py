@@ -20,6 +20,7 @@ from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.bucket.base import Bucket
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
+from capsa.stores.targets.tier import PlaceTable, TargetTier
 from capsa.stores.wrappers.cancelled_puts import AbandoningStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
@@ -44,7 +45,10 @@ class Storage:
         self.segments = segments
         self.bucket: BucketStore | None = None
         """The same, if they lie in a bucket."""
-        self.records = VerifyingStore(segments)
+        self.disk = disk
+        self.tier = TargetTier(segments, PlaceTable(disk, workers), config.owner)
+        """Also has the owner's blocks that are only on targets."""
+        self.records = VerifyingStore(self.tier)
         """Bounded by the disk alone: for what must not be lost."""
         self.store = SpaceGuard(
             self.records, own=config.owner, disk=segments, workers=workers, spare=lambda: segments.spare
@@ -121,12 +125,14 @@ class Storage:
         storage = cls(config, state=state, segments=segments, disk=disk, workers=workers)
         storage.bucket = in_bucket
         try:
+            await storage.tier.places.open()
             await storage.guests.open()
             with suppress(NoSpaceError):
                 await storage._note_loss(workers)
             yield storage
         finally:
             await storage.guests.close()
+            await storage.tier.places.close()
             await workers.run(Lane.DISK, storage._close)
 
     def resize(self, capacity: int) -> None:

@@ -108,8 +108,12 @@ class FolderChanges:
             return Unchanged()
         unchanged, status = Unchanged(scan.unchanged_files, scan.unchanged_size), await ask_status(connection.link)
         is_troubled = status.underreplicated or status.away or status.damaged or status.failure or status.joining
+        wanted = Redundancy(connection.facts.copies if rule.copies is None else rule.copies).wanted
+        is_alone = connection.facts.members < 2 and not (status.damaged or status.failure or status.joining)
+        if is_alone and local_copy is not self._cached.has_remote:  # no comparison could bring further copies
+            unchanged.copies, unchanged.remote = Copies(1, wanted), 0 if local_copy else unchanged.size
+            return unchanged
         if local_copy and not (is_troubled or self._cached.has_remote):
-            wanted = Redundancy(connection.facts.copies if rule.copies is None else rule.copies).wanted
             unchanged.copies = Copies(wanted, wanted)
             return unchanged
         contents, home = await connection.contents(), connection.home.node

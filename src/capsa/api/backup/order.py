@@ -11,6 +11,7 @@ from msgspec import Struct
 from capsa.api.files.put_run import PutResult
 from capsa.api.results import Copies
 from capsa.api.snapshots.listing import Snapshot
+from capsa.api.targets.tasks import TargetUpdate
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.schedule import FolderRule
 
@@ -73,6 +74,10 @@ class BackupOrder(Struct, frozen=True):
     """As for `run_hook`."""
     on_waited: Callable[[float], None] = lambda seconds: None
     """Is told for how long a scheduled run has waited for its copies."""
+    target: str = ""
+    """The id of a target without whose update the backup fails."""
+    on_copying: Progress = ignore_progress
+    """Is told how many further bytes were copied to targets."""
 
     @property
     def is_interim(self) -> bool:
@@ -128,9 +133,19 @@ class BackupSummary(Struct):
     """What else the owner may not expect: a failed `after`, patterns that cannot match, an unfinished restore."""
     changes: dict[str, str] = {}
     """With `verbose`: by key, whether a file is `new`, `changed` or `gone`."""
+    targets: tuple[TargetUpdate, ...] = ()
+    """What became of each target of this computer."""
+    target: str = ""
+    """The id of the target that was named."""
+    alone: bool = False
+    """Whether the network has no other node. Then a target that has everything is enough."""
 
     @property
     def exit_code(self) -> int:
         """Return 0 if all is stored with all copies, 4 if copies are still to come, else 1."""
+        if self.failed or any(one.id == self.target and one.state != "current" for one in self.targets):
+            return 1
+        if self.alone and self.targets:
+            return 0 if any(one.state == "current" for one in self.targets) else 4
         is_short = (self.copies and not self.copies.complete) or (self.snapshot and self.snapshot.lacking)
-        return 1 if self.failed else 4 if is_short else 0
+        return 4 if is_short else 0

@@ -9,6 +9,7 @@ from capsa.api.backup.losses import glance_at_losses
 from capsa.api.backup.order import BackupOrder, BackupSummary
 from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.sources import sources_of, with_unfinished_restores
+from capsa.api.backup.targets import sync_targets
 from capsa.api.backup.upkeep import forget_replaced
 from capsa.api.files.put_run import PutResult
 from capsa.api.home.connection import HomeConnection
@@ -46,6 +47,8 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                 done = await _run_again(connection, order, done)
             if order.policy.waits_for_each_file:
                 await name_holders(connection, done)
+            if not order.is_interim:  # before the hook, which may unmount the disk
+                await update_targets_after(connection, order, done)
         except CapsaError as error:
             failure = error
             raise
@@ -119,6 +122,12 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
         pinned=first.pinned or again.pinned,
         forgotten=first.forgotten,
     )
+
+
+async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
+    """Update the targets that are present, and add the outcomes to a summary."""
+    done.targets = tuple(await sync_targets(connection, progress=order.on_copying))
+    done.target, done.alone = order.target, connection.facts.members < 2
 
 
 async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:

@@ -29,6 +29,7 @@ from capsa.api.results import (
     offline_of,
 )
 from capsa.api.schedule.status import kept_folders, known_backups, watched_folders
+from capsa.api.targets.listing import Target
 from capsa.api.web.endpoint import saved_address
 from capsa.client.catalog.current import ask_heads
 from capsa.core.control.status import BucketLine, CareReply
@@ -148,6 +149,7 @@ class Status(Struct, frozen=True):
     """The URL at which the running node answers S3 requests; None if it does not."""
     dav: str | None = None
     """The URL at which the running node answers WebDAV requests; None if it does not."""
+    targets: tuple[Target, ...] = ()
 
 
 class StatusReport(Struct, frozen=True):
@@ -223,6 +225,7 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         shortest_bin_days=reply.shortest_bin or None,
         s3=s3,
         dav=dav,
+        targets=assessment.targets,
     )
 
 

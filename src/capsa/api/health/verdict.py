@@ -25,6 +25,7 @@ from capsa.api.schedule.backups import refresh_backups
 from capsa.api.snapshots.file_warnings import check_file_warnings
 from capsa.api.snapshots.late import check_late_backups
 from capsa.api.snapshots.restores import check_restores
+from capsa.api.targets.listing import Target, ask_targets, describe_targets, overdue_days
 from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.current import CatalogLostError, ask_heads, find_missing_roots
 from capsa.client.copies.replication import ask_summary
@@ -37,6 +38,7 @@ from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, weigh
+from capsa.core.health.targets import check_targets
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownKindError
@@ -82,6 +84,7 @@ class Assessment(Struct, frozen=True):
     facts: FileFacts
     keys: KeysState | None = None
     drilled: datetime | None = None
+    targets: tuple[Target, ...] = ()
 
 
 async def ask_health(connection: HomeConnection) -> Health:
@@ -148,9 +151,12 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
     binned = await _find_binned(connection) if status.refusing else None
-    facts = FileFacts(status, summary, home.owner, silent, locked, await paused_until(connection), binned)
-    verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), moment(now).astimezone())
-    return Assessment(verdict, facts, keys, moment_if(drills.passed))
+    targets, local_now = await ask_targets(connection, look=True), moment(now).astimezone()
+    findings += check_targets(targets, local_now, overdue_days(connection)) if targets else []
+    facts = FileFacts(status, summary, home.owner, silent, locked, await paused_until(connection), binned, targets)
+    verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), local_now)
+    described = tuple(await describe_targets(connection, targets)) if targets else ()
+    return Assessment(verdict, facts, keys, moment_if(drills.passed), described)
 
 
 async def _count(connection: HomeConnection, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:

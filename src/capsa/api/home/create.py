@@ -8,12 +8,12 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
@@ -213,14 +213,28 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
     return True
 
 
+class RecoverySource(Protocol):
+    """A store to recover from, so that no member need answer."""
+
+    async def read_into(self, connection: HomeConnection) -> Sequence[str]:
+        """Have the home's node take in what it has; return sentences on how old that is, and on what is missing."""
+        ...
+
+
 @asynccontextmanager
 async def recovering(
-    root: Path, entropy: bytes, card: ContactCard, *, name: str, passphrase: str | None
+    root: Path,
+    entropy: bytes,
+    card: ContactCard,
+    *,
+    name: str,
+    passphrase: str | None,
+    source: RecoverySource | None = None,
 ) -> AsyncIterator[tuple[HomeConnection, RecoveredHome]]:
     """Make a home for the owner of this entropy, or use the one that is there; yield it when the members were asked.
 
-    Raises `UnreachableError` if no member answers, `RefusedError` if those that do know no such owner: then no home is
-    left that was not there before.
+    Raises `UnreachableError` if no member answers and there is no other `source`, `RefusedError` if those that answer
+    know no such owner: then no home is left that was not there before.
     """
     new, before = _Newcomer.make(name, passphrase, entropy=entropy), _content(root)
     fresh = not is_home_of(root, new.owner, card)
@@ -236,6 +250,7 @@ async def recovering(
 
     try:
         async with connect_home(root, unlock=unlock) as connection:
+            notes = () if source is None else await source.read_into(connection)
             facts = await _seek_admission(connection.link, _STANDING_SECONDS, _STANDING_AFTER_REFUSAL_SECONDS)
             if facts.refusal and not facts.admitted:
                 raise RefusedError(
@@ -243,18 +258,18 @@ async def recovering(
                     "Check that the words and the card belong together, then ask the network's founder.",
                 )
             recovered = await recover_catalogs(connection.link, connection.owner()) if facts.admitted else None
-            if recovered is None or not recovered.answered:
+            if recovered is None or not (recovered.answered or source):
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",
                     "Try again when one is online, or ask any member for a new card ('capsa card'), and give it as "
                     f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'}",
                 )
             met = True  # from now on the home is good for something
-            warnings = _warnings(recovered, await connection.roster())
+            warnings = (*notes, *_warnings(recovered, await connection.roster(), has_source=source is not None))
             counts = recovered.keys, recovered.answered, recovered.others
             if passphrase:
                 await _count_once(connection)
-            yield connection, RecoveredHome(*_ids(connection.home), *counts, warnings)
+            yield replace(connection, facts=facts), RecoveredHome(*_ids(connection.home), *counts, warnings)
     except BaseException:
         if fresh and not met:
             _remove_what_is_new(root, before)
@@ -272,9 +287,10 @@ async def _count_once(connection: HomeConnection) -> None:
             await count_files(connection.link, contents, summary, connection.clock.now())
 
 
-def _warnings(recovered: Recovered, roster: Roster) -> tuple[str, ...]:
+def _warnings(recovered: Recovered, roster: Roster, *, has_source: bool) -> tuple[str, ...]:
     """Say why files may be missing after a recovery."""
-    warnings = [_few_answers(recovered.answered, recovered.others)] if recovered.answered < ANSWERS_WANTED else []
+    has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
+    warnings = [_few_answers(recovered.answered, recovered.others)] if has_few else []
     for devices, sentence in (
         (recovered.fallen_back, _FALLEN_BACK),
         (recovered.unreadable, _UNREADABLE),

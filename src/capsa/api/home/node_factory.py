@@ -14,6 +14,7 @@ from capsa.api.home.bucket_settings import read_authorities, read_credentials, r
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
+from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.bucket import objects
 from capsa.core.bucket.budget import Budget
@@ -121,6 +122,7 @@ def make_node(
         upload=upload,
         router=SystemRouterLink(workers) if serving else None,
         bucket=bucket,
+        places=SystemPlaces(settings.tls_authorities),
     )
 
 

@@ -18,7 +18,7 @@ from capsa.api.home.folder import Home
 from capsa.errors import from_os_error
 from capsa.stores.bucket.base import FOLDER
 
-_DATABASES: Final = ("state.db", "store/index.db", f"{FOLDER}/index.db", f"{FOLDER}/objects.db")
+_DATABASES: Final = ("state.db", "targets.db", "store/index.db", f"{FOLDER}/index.db", f"{FOLDER}/objects.db")
 _ADDED: Final = ("", "-wal")
 """What SQLite calls the files of a database that hold its content."""
 _AS_THEY_ARE: Final = ("home.json", "papers", "keys", "capsa.toml", "names")

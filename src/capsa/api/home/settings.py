@@ -113,6 +113,7 @@ ABOUT: Final = {
         "days for which removed files of all members stay here, as their way back after a theft or a mistake",
         "30",
     ),
+    "target_days": ("days after which a target that was not updated, such as a disk in a drawer, is overdue", "14"),
     "packs": (
         'whether new files are compressed and packed: "yes", "no", or "auto": once the capsa of all who are to read\n'
         "# them is new enough",
@@ -201,6 +202,7 @@ class HomeSettings(Struct, frozen=True):
     forget: KeepRules | None = None
     drill: int | None = None
     bin_days: int | None = None
+    target_days: int | None = None
     packs: str | None = None
     passphrase_file: str | None = None
     s3: str | None = None
@@ -422,6 +424,7 @@ class _Setting(Struct, frozen=True):
             "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
             "owner_limit": self._owner_limit,
             "bin_days": lambda: self._count(*_BIN_DAYS),
+            "target_days": lambda: self._count(*_BIN_DAYS),
             "packs": self._packs,
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,

@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 from itertools import filterfalse
 from pathlib import Path
-from typing import Any, Final, Literal, TypedDict
+from typing import Any, Final, Literal, TypedDict, cast
 
 from msgspec.structs import replace
 
@@ -17,7 +17,7 @@ from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupOrder, BackupSummary
 from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash, taken
-from capsa.api.backup.run import back_up
+from capsa.api.backup.run import back_up, update_targets_after
 from capsa.api.backup.settled import check_folder
 from capsa.api.files.put import make_put_options
 from capsa.api.files.put_run import PutResult
@@ -34,6 +34,8 @@ from capsa.api.schedule.resume import dismiss_backup, resume_backup
 from capsa.api.schedule.run import check_first_run, run_of
 from capsa.api.schedule.status import read_records, write_records
 from capsa.api.snapshots.notes import is_taken, lock_of, snapshots_turn
+from capsa.api.targets.addresses import BucketArguments
+from capsa.api.targets.tasks import AddedTarget, add_target
 from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.scan.exclude_files import read_exclude_files
 from capsa.client.scan.exclusions import Exclusions
@@ -50,6 +52,7 @@ USUAL_RULES: Final = KeepRules(daily=30, monthly=12, yearly=KEEP_ALL)
 """The snapshots that a new schedule keeps."""
 _AS_GIVEN: Final = ("copies", "retain", "one_file_system", "caches", "local_copy", "before", "after", "stdin_from")
 _EXCLUSIONS: Final = ("exclude", "exclude_file", "exclude_if_present")
+_SERVICE: Final = ("endpoint", "region", "credentials")
 _CONFLICTS: Final = {
     "stdin_from": (*_EXCLUSIONS, "exclude_larger_than", "watch", "dry_run"),
     "time": ("daily", "every", "watch", "keep", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
@@ -100,6 +103,12 @@ class BackupArguments(TypedDict, total=False):
     adopt: bool
     """It takes the place of the folder that has its key."""
     dry_run: bool
+    to: str | os.PathLike[str]
+    """A target that must get the backup: its name, a folder, or `s3://BUCKET/PREFIX`. A new one is remembered."""
+    endpoint: str
+    region: str
+    credentials: str | os.PathLike[str]
+    """These three are for a target in a bucket, as in `BucketArguments`."""
 
 
 async def backup(
@@ -112,12 +121,14 @@ async def backup(
     progress: Progress = ignore_progress,
     begin: Callable[[str], None] = lambda key: None,
     on_busy: Callable[[str], None] = lambda key: None,
+    on_target: Callable[[AddedTarget], None] = lambda added: None,
+    on_copying: Progress = ignore_progress,
 ) -> BackupSummary:
     """Back up a folder now, under a key, by default its name; and have the node do so from now on, if asked.
 
     Raises `RefusedError` if the key is another folder's, a new backup overlaps a program's folder, or this folder has
     become empty, and `LockedError` if the node would find the keys locked. A file that fails does not stop the rest.
-    `on_busy` is told if another run of the folder is waited for.
+    `on_busy` is told if another run of the folder is waited for, and `on_target` which target was named.
     """
     check_keywords(options, BackupArguments.__annotations__)
     _check_conflicts(options)
@@ -126,10 +137,13 @@ async def backup(
     is_scheduled = any(options.get(name) for name in ("daily", "every", "watch"))
     rule = _revised(None if "time" in options else kept, path, key, options, began, is_scheduled=is_scheduled)
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("meant", "dry_run", "reread", "verbose")}
-    order = BackupOrder(rule, report=report, progress=progress, begin=begin, **flags)
+    order = BackupOrder(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
         async with snapshots_turn(root, lock_of(key)):  # a put of the same keys would take its claims for stale
-            return await import_folder(connection, order, _past_time(options["time"], began))
+            time, order = _past_time(options["time"], began), await _with_target(connection, order, options, on_target)
+            done = await import_folder(connection, order, time)
+            await update_targets_after(connection, order, done)
+            return done
     if not rule.before and not rule.stdin_from and (is_scheduled or not rule.after):
         check_folder(rule.folder)
     is_moved = kept is not None and _source_of(kept) != _source_of(rule)
@@ -138,6 +152,7 @@ async def backup(
     if (kept is None or is_moved) and not options.get("adopt"):
         await _check_key_is_free(connection, rule, kept)
     overlaps = await check_backup_folder(connection, key)
+    order = await _with_target(connection, order, options, on_target)
     if is_scheduled and not dry_run:
         await save_schedule(connection, rule, is_new=kept is None)
     elif kept and (is_moved or not kept.movable) and not dry_run:
@@ -166,6 +181,20 @@ async def backup(
     if not dry_run:
         await _tell_others(connection)  # as each scheduled run does: the stored settings may be lost
     return done
+
+
+async def _with_target(
+    connection: HomeConnection, order: BackupOrder, options: BackupArguments, on_target: Callable[[AddedTarget], None]
+) -> BackupOrder:
+    """Add the target that the options name, unless this is a dry run, and return the order with it."""
+    service = cast(BucketArguments, {name: value for name, value in options.items() if name in _SERVICE})
+    if "to" not in options and service:
+        raise UsageError("--endpoint, --region and --credentials go with --to s3://BUCKET/PREFIX.")
+    if "to" not in options or order.dry_run:
+        return order
+    source = connection.home.root if order.rule.stdin_from else Path(order.rule.folder)
+    on_target(added := await add_target(connection, options["to"], service, source=source))
+    return replace(order, target=added.target.id)
 
 
 def _check_conflicts(options: BackupArguments) -> None:

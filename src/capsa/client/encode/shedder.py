@@ -41,6 +41,9 @@ class Shedder:
         self._window = 0
         self._next_parts: dict[ClaimId, int] = {}
         self._short: OffloadReply | None = None
+        self._to_targets = False
+        self._staying = set[ClaimId]()
+        """The claims that no target could take."""
 
     async def put(
         self, put: Put, jobs: Iterable[Job], options: PutOptions, progress: Progress
@@ -51,7 +54,7 @@ class Shedder:
                 yield stored
             return
         self._window, options = window_size(room.room), replace(options, wait=True)
-        batches = Batches(jobs, self._window)
+        batches, self._to_targets = Batches(jobs, self._window), room.to_targets
         try:
             await self._shed((), 1)  # no claims: only compacts
             while batch := await batches.next():
@@ -60,21 +63,26 @@ class Shedder:
                 lost = [job for job in batch if job.repeatable and not (done[job.key].local or done[job.key].durable)]
                 if lost and room.takers:
                     done |= {one.key: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
-                gone = await self.shed_files([key for key, one in done.items() if one.local and can_be_shed(one)])
+                sheddable = (key for key, one in done.items() if one.local and can_be_shed(one, self._to_targets))
+                gone = await self.shed_files(list(sheddable))
                 for key, one in done.items():
-                    yield (
-                        replace(one, local=False, durable=one.durable - 1, wanted=one.wanted - 1)
-                        if key in gone
-                        else one
-                    )
+                    yield self._without_local_copy(one) if key in gone else one
         except NoSpaceError as error:
             if (short := self._short) is None:
                 raise
+            if self._to_targets:
+                why = "This disk is full: files stay on it until a target has them."
+                raise NoSpaceError(why, "Plug in a target that has space, and back up again.") from error
             why = (
                 f"files stay on it until they are on {count_of(short.wanted, 'other node')}, and are on {short.durable}"
             )
             hint = advice_for(short, await self._link.ask(Status(), StatusReply))
             raise NoSpaceError(f"This disk is full: {why}.", hint) from error
+
+    def _without_local_copy(self, stored: Stored) -> Stored:
+        if self._to_targets:  # the copy on a target counts as this computer's
+            return replace(stored, local=False)
+        return replace(stored, local=False, durable=stored.durable - 1, wanted=stored.wanted - 1)
 
     async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
         """Claim and shed the blocks of a large file so far, if they fill the window."""
@@ -92,6 +100,9 @@ class Shedder:
         claims = await FileOffloader(self._link, contents, home=home, small=TINY_SIZE_MAX).claims_of(views)
         for some in batched(claims, BATCH_MAX):
             await self._shed(some)
+        if self._to_targets:
+            staying, self._staying = self._staying, set()
+            return {version.key for version in versions if version.claim not in staying}
         return {
             one.version.key for one in await ask_copies(self._link, versions, home=home, prove=False) if one.offloaded
         }
@@ -101,10 +112,11 @@ class Shedder:
         with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched again, and must not end the put
             while (reply := await self._link.ask(Offload(tuple(claims), OffloadStep.SHED, part), OffloadReply)).part:
                 part, self._short = reply.part, reply if reply.short else self._short
+                self._staying.update(claims[place] for place in reply.short if self._to_targets)
         return part
 
 
-def can_be_shed(stored: Stored) -> bool:
+def can_be_shed(stored: Stored, to_targets: bool = False) -> bool:
     """Whether a backup without a local copy drops that of this file."""
     is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
-    return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and stored.wanted > 1
+    return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and (stored.wanted > 1 or to_targets)

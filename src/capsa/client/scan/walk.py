@@ -29,6 +29,7 @@ from capsa.core.files.long_keys import anchor_of, is_deep, shorten
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX, UNFINISHED
+from capsa.core.targets.layout import FOLDER as TARGET_FOLDER
 from capsa.errors import CapsaError, UsageError, from_os_error
 
 _SURELY_SHORT: Final = 256
@@ -268,7 +269,7 @@ def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str |
     if name.startswith(".") and name.endswith(PART_SUFFIX):
         return "part"
     if stat.S_ISDIR(status.st_mode):
-        return borders.reason(status)
+        return "target" if name == TARGET_FOLDER else borders.reason(status)
     if borders.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > borders.size_max:
         return "large"
     return None if borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))

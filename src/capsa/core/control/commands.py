@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
-from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status, visits
+from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status, targets, visits
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
@@ -589,5 +589,8 @@ _REPLIES: Replies = {
     grades.SummarizeGrades: grades.GradeSummary,
     grades.GradeClaims: grades.Grades,
     grades.KeepCount: Done,
+    targets.ListTargets: targets.Targets,
+    targets.AddTarget: targets.TargetAdded,
+    targets.WorkOnTarget: targets.TargetWork,
 }
 COMMAND_MESSAGES = kinds_of(_REPLIES)

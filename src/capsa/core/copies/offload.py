@@ -84,6 +84,8 @@ class RoomReply(Message, frozen=True, array_like=True):
     room: Count
     takers: Count
     shed: bool
+    to_targets: bool = False
+    """Whether the step `SHED` moves blocks to targets, since the network has no other node."""
 
 
 def window_size(room: int) -> int:

@@ -12,10 +12,12 @@ from msgspec.structs import replace
 
 from capsa.core.control.claims import BIN_DAYS, BinShare
 from capsa.core.control.status import PeerLine, StatusReply
+from capsa.core.control.targets import TargetLine
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary
+from capsa.core.health.targets import name_with_times
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
-from capsa.core.text.times import MONTHS, WEEKDAYS, moment
+from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
 
 _NAMED_MAX: Final = 3
 _RESTING_SECONDS: Final = 3 * 86400
@@ -49,6 +51,7 @@ class FileFacts(Struct, frozen=True):
     paused_until: datetime | None = None
     binned: BinShare | None = None
     """What the owner has in this node's bin; known only while a holder is full."""
+    targets: tuple[TargetLine, ...] = ()
 
     @property
     def others(self) -> int:
@@ -93,6 +96,32 @@ def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
 
 def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
     """Return how safe the files are; times are told in the time zone of `now`."""
+    grade, count = weigh(facts.summary)
+    if facts.targets and not facts.others and Grade.SHORT <= grade < Grade.UNKNOWN:
+        return _judge_by_targets(facts, count, now)
+    judged, filled = _judge_by_copies(facts, now), [line for line in facts.targets if line.updated]
+    if not filled or judged.safety is Safety.EMPTY:
+        return judged
+    return replace(judged, sentence=f"{judged.sentence} Also on {name_with_times(filled, now)}.")
+
+
+def _judge_by_targets(facts: FileFacts, count: FileCount | None, now: datetime) -> FileJudgment:
+    """Judge the files of a computer that is the only one of its network."""
+    apart = [line for line in facts.targets if not line.shares_disk]
+    if not apart:
+        names = join([line.name for line in facts.targets])
+        sentence = f"Your files are on one disk only: {names} would be lost with it."
+        return FileJudgment(Safety.RISK, sentence, "Add a target on another disk, or invite a person.", is_problem=True)
+    if current := [line for line in apart if line.is_current]:
+        return FileJudgment(Safety.SAFE, f"{_yours(count)} safe on {name_with_times(current, now)}.")
+    advice = "" if any(line.is_busy for line in apart) else "Run 'capsa target sync' while a target is plugged in."
+    if not (filled := [line for line in apart if line.updated]):
+        return FileJudgment(Safety.RISK, "No target has all your files yet.", advice, is_problem=True)
+    sentence = f"Your files are on {name_with_times(filled, now)}. Later changes are only on this computer."
+    return FileJudgment(Safety.WORKING, sentence, advice)
+
+
+def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
     summary, (grade, count) = facts.summary, weigh(facts.summary)
     lacking = grade >= Grade.SHORT and summary.wanted > 0
     if facts.status.shut_out:  # the others seem to be off, and are not
@@ -125,11 +154,18 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
     off = [line for line in facts.silent if line.node in keepers]
     if grade is Grade.ASLEEP or not facts.status.alive:
         return _judge_waiting(facts, off, f"{_some(count, 'has', grade)} copies there.", now)
-    files = sum(count.files) if count else 0
-    yours = "Your file is" if files == 1 else f"Your {files:,} files are" if files else "Your files are"
-    yours = "Your snapshots are" if only_snapshots else yours
     friends = [line for line in off if line.owner != facts.owner]
-    return FileJudgment(Safety.SAFE, f"{yours} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip())
+    return FileJudgment(
+        Safety.SAFE, f"{_yours(count)} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip()
+    )
+
+
+def _yours(count: FileCount | None) -> str:
+    """Return `Your 32 files are`."""
+    if count is not None and count.only_snapshots:
+        return "Your snapshots are"
+    files = sum(count.files) if count else 0
+    return "Your file is" if files == 1 else f"Your {files:,} files are" if files else "Your files are"
 
 
 def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now: datetime) -> FileJudgment:
@@ -198,7 +234,7 @@ def _tell_what_frees_space(facts: FileFacts, now: datetime) -> str:
     if binned is None:
         return advice
     until = moment(binned.until).astimezone(now.tzinfo) + timedelta(days=days - (facts.status.bin_days or days))
-    when = _date(max(until, now), now)
+    when = tell_date(max(until, now), now)
     return f"{advice} Up to {show_size(binned.size)} that you removed earlier will be free by {when}."
 
 
@@ -224,7 +260,7 @@ def _tell_silence(facts: FileFacts, silent: Sequence[PeerLine], now: datetime) -
     computers = f"{'Y' + whose[1:] if not names else whose} {'computer' if len(silent) == 1 else 'computers'}"
     if all(line.away_until for line in silent):
         back = moment(min(line.away_until for line in silent)).astimezone(now.tzinfo)
-        return f"{computers} {'is away' if len(silent) == 1 else 'are away, the first'} until {_date(back, now)}."
+        return f"{computers} {'is away' if len(silent) == 1 else 'are away, the first'} until {tell_date(back, now)}."
     if not (seen := [line.seen_seconds_ago for line in silent if line.seen_seconds_ago >= 0]):
         return f"{computers} {'does' if len(silent) == 1 else 'do'} not answer."
     since = tell_since(now, now - timedelta(seconds=min(seen)))
@@ -280,19 +316,4 @@ def tell_end(now: datetime, seconds: int) -> str:
         return f"by {end + timedelta(hours=1):%H}:00" if end.hour < 23 else "by midnight"
     if days < 7:
         return "by tomorrow" if days == 1 else f"by {WEEKDAYS[end.weekday()]}"
-    return f"by {_date(end, now)}"
-
-
-def tell_since(now: datetime, then: datetime) -> str:
-    """Say since when something is so."""
-    then = then.astimezone(now.tzinfo)
-    days = (now.date() - then.date()).days
-    if days <= 0:
-        return f"{then:%H:%M}"
-    if days < 7:
-        return "yesterday" if days == 1 else WEEKDAYS[then.weekday()]
-    return _date(then, now)
-
-
-def _date(day: datetime, now: datetime) -> str:
-    return f"{day.day} {MONTHS[day.month - 1]}{'' if day.year == now.year else f' {day.year}'}"
+    return f"by {tell_date(end, now)}"

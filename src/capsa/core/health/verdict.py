@@ -29,6 +29,7 @@ _PROBLEMS: Final = {
     "kept": Problem.DAMAGE,
     "catalog": Problem.DAMAGE,
     "backup": Problem.BACKUP,
+    "target": Problem.BACKUP,
     "drill": Problem.DRILL,
     "changes": Problem.CHANGES,
 }
@@ -46,8 +47,9 @@ class HealthFacts(Struct, frozen=True):
 class Verdict(Struct, frozen=True):
     """How safe the files are, why in a `sentence` or a few, and the `advice` on the worst of it.
 
-    `health` is `alone` while no other node answers, else `ok` if the files are safe or none are stored, else
-    `degraded`; `reasons` say why it is not `ok`. `findings` are all checks, also those that found nothing wrong.
+    `health` is `alone` while no other node answers, unless there is none and this computer has targets. Otherwise it is
+    `ok` if the files are safe or none are stored, else `degraded`; `reasons` say why it is not `ok`. `findings` are all
+    checks, also those that found nothing wrong.
     """
 
     safety: Safety
@@ -77,8 +79,9 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     for finding in wrong:
         if problem := _PROBLEMS.get(finding.name):
             problems[problem] = f"{problems.get(problem, '')} {_in_full(finding)}".strip()
-    reasons = [*([] if status.alive else ["No other node answers."]), *map(_in_full, wrong)]
-    health = "alone" if not status.alive else "degraded" if wrong else "ok"
+    is_alone = not status.alive and bool(facts.files.others or not facts.files.targets)
+    reasons = [*(["No other node answers."] if is_alone else []), *map(_in_full, wrong)]
+    health = "alone" if is_alone else "degraded" if wrong else "ok"
     return Verdict(safety, sentence, advice, health, tuple(reasons), problems, findings)
 
 

@@ -84,3 +84,19 @@ def parse_day(text: str) -> date | None:
         meanings = f"{year:04}-{other:02}-{one:02} or {year:04}-{one:02}-{other:02}"
         raise UsageError(f"{text!r} may mean {meanings}.", "Write the one that you mean.")
     return date(year, other, one) if one > 12 else date(year, one, other)
+
+
+def tell_since(now: datetime, then: datetime) -> str:
+    """Say since when something is so."""
+    then = then.astimezone(now.tzinfo)
+    days = (now.date() - then.date()).days
+    if days <= 0:
+        return f"{then:%H:%M}"
+    if days < 7:
+        return "yesterday" if days == 1 else WEEKDAYS[then.weekday()]
+    return tell_date(then, now)
+
+
+def tell_date(day: datetime, now: datetime) -> str:
+    """Return a day, with its year unless that is the present one."""
+    return f"{day.day} {MONTHS[day.month - 1]}{'' if day.year == now.year else f' {day.year}'}"

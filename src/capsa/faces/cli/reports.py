@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 _SKIPPED: Final[Mapping[str, str]] = {
     "home": "a capsa home",
+    "target": "a target of capsa",
     "part": "left by an unfinished get",
     "kernel": "virtual files of the kernel",
     "stored": "a mount of capsa",

@@ -49,6 +49,10 @@ NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
 _log = logging.getLogger(__name__)
 
 
+async def _read_nothing(block: BlockId) -> None:
+    return None
+
+
 class Fetcher(Component):
     """Finds blocks. Every byte that comes from a peer is checked against the block's id."""
 
@@ -61,6 +65,8 @@ class Fetcher(Component):
         self._transfers = transfers
         self.on_lacking: Callable[[Mapping[NodeId, Set[BlockId]], OpenQuestion], Awaitable[None]] | None = None
         """Is told which nodes answered that they lack a block, when no node could give it."""
+        self.read_targets: Callable[[BlockId], Awaitable[Buffer | None]] = _read_nothing
+        """Returns a block from a target of this computer, if one that is there has it."""
         self._dial_again_at = float("-inf")
         self._sought = set[BlockId]()
         """Blocks for which `gather` dialled in vain. Then it asks those within reach: a returning node connects."""
@@ -160,7 +166,7 @@ class Fetcher(Component):
         while left and (found := await self.fetch_several(left)):
             await self._keep(list(found.items()))
             left = [block for block in left if block not in found]
-        if not left:
+        if not (left := [block for block in left if not await self._keep_from_targets(block)]):
             return [], True
         now, answered = asyncio.get_running_loop().time, set[NodeId]()
         left = await self._gather_from(self._links.within_reach(), left, answered)
@@ -171,6 +177,11 @@ class Fetcher(Component):
                 self._dial_again_at = now() + _DIAL_AGAIN_SECONDS
                 self._sought = {*left, *(self._sought if len(self._sought) < _SOUGHT_MAX else ())}
         return left, answered.issuperset(self._members.others())
+
+    async def _keep_from_targets(self, block: BlockId) -> bool:
+        if (data := await self.read_targets(block)) is not None:
+            await self._keep([(block, data)])
+        return data is not None
 
     async def _gather_from(
         self, nodes: Iterable[NodeId], blocks: Sequence[BlockId], answered: set[NodeId]
@@ -197,7 +208,7 @@ class Fetcher(Component):
         return left
 
     async def fetch_remote(self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None) -> Buffer:
-        """Return the block's bytes from another node, if given one `among` these; the rest is as for `fetch`."""
+        """Return the block's bytes from another node (if given, one `among` these) or a target; raises as `fetch`."""
         without = set[NodeId]()
         with self._state.copies.asking() as asking:
             if (found := await self._search(block, size, among, without)) is not None:
@@ -205,6 +216,8 @@ class Fetcher(Component):
             if self.on_lacking is not None and among is None:  # a drill reports by the counts that it began with
                 with suppress(DiskError, NoSpaceError):  # the next audit finds the loss again
                     await self.on_lacking({node: {block} for node in sorted(without)}, asking)
+        if (found := await self.read_targets(block)) is not None:
+            return found
         silent = len(set(self._members.others()) - without)
         if silent:
             raise UnreachableError(

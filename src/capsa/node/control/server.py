@@ -10,6 +10,7 @@ from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
 from capsa.core.control.claims import Adopt, TakeBack
 from capsa.core.control.copies import Evict, Rescue
+from capsa.core.control.targets import AddTarget, WorkOnTarget
 from capsa.core.control.visits import FetchOnline
 from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
@@ -33,6 +34,7 @@ from capsa.node.control.members import MemberHandlers
 from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
+from capsa.node.control.targets import TargetHandlers
 from capsa.node.control.verification import Verifier
 from capsa.node.control.visits import VisitHandlers
 from capsa.node.copies.stack import ReplicationStack
@@ -40,10 +42,11 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
 from capsa.node.peer_stack import PeerStack
 from capsa.node.store.outages import OFFLINE_HINT
+from capsa.node.targets.keeper import TargetKeeper
 
 _FOR_PUTS: Final = {c.Keep, c.Stage, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
-_FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
+_FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload, AddTarget, WorkOnTarget}
 _CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE
 """The requests that store, claim, release or name something for the owner."""
 
@@ -81,6 +84,7 @@ class CommandHandlers(Component):
         peers: PeerStack,
         replication: ReplicationStack,
         maintenance: Maintenance,
+        targets: TargetKeeper | None,
         shutdown: Shutdown,
         upload: RateLimit | None,
     ) -> None:
@@ -92,6 +96,7 @@ class CommandHandlers(Component):
         self._catalog = CatalogHandlers(context, peers, replication)
         self._puts = PutHandlers(context, peers, replication, maintenance)
         self._departure = DepartureHandlers(context, peers, replication)
+        self._targets = targets and TargetHandlers(context, targets)
         self._handlers: Handlers = {
             c.Greet: self._greet,
             c.End: self._end,
@@ -113,6 +118,7 @@ class CommandHandlers(Component):
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,
             **VisitHandlers(context, peers).handlers,
+            **(self._targets.handlers if self._targets else {}),
             **peers.publications.handlers,
             **(peers.mapper.handlers if peers.mapper else {}),
             **maintenance.collector.handlers,
@@ -142,6 +148,8 @@ class CommandHandlers(Component):
         """Give back what a command held: its session has ended."""
         self._catalog.head_lock.free(session)
         self._puts.closed(session)
+        if self._targets:
+            self._targets.closed(session)
 
     async def _greet(self, session: Session, message: c.Greet, payload: memoryview) -> Answer:
         self._shutdown.check()

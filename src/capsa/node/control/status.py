@@ -229,7 +229,7 @@ class StatusHandlers(Component):
 
     async def _holders(self, session: Session, message: q.Holders, payload: memoryview) -> Answer:
         blocks = tuple(BlockId(block) for block in message.ids)
-        here = set(await self._storage.segments.present(blocks))
+        here = set(await self._storage.tier.present(blocks))
         others = () if message.here_only else self._peers.links.within_reach()
         with self._state.copies.asking() as asking:
             found = await self._replication.survey.prove(blocks, dict.fromkeys(range(len(blocks)), others), here=here)

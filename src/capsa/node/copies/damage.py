@@ -79,7 +79,7 @@ class KnownDamage(Component):
         nowhere = {block for item in items for block in item.ids}
         with suppress(DiskError):
             for some in batched(sorted(nowhere), LIST_MAX):
-                nowhere.difference_update(await self._segments.present(some))
+                nowhere.difference_update(await self._storage.tier.present(some))
             covering = set(await self._claims_on(sorted(nowhere)))
             async for part in self._parts_of(sorted(covering)):
                 # No loss is struck from the receipts for released claims.

@@ -15,7 +15,7 @@ import asyncio
 import logging
 from collections.abc import Collection, Mapping, Sequence, Set
 from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
@@ -45,6 +45,17 @@ _STEP_SECONDS: Final = 300.0
 """Within which a command is answered, though there may be more to do."""
 _FETCHED_AT_ONCE: Final = 8
 _NOT_GIVEN: Final = (NotFoundError, UnreachableError)
+
+
+class TargetsAsHolders(Protocol):
+    """The targets of this computer. While the network has no other node, they take the place of its local copy."""
+
+    @property
+    def replace_holders(self) -> bool: ...
+
+    async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
+        """Move the blocks of these claims to targets; return the claims that still have blocks here."""
+        ...
 
 
 class Offloader(Component):
@@ -90,6 +101,7 @@ class Offloader(Component):
         """The part whose blocks other nodes are proving: none of them may delete any now."""
         self.in_doubt = frozenset[BlockId]()
         """Blocks that may be about to be deleted here: another computer of the owner must not rely on them now."""
+        self.targets: TargetsAsHolders | None = None
         self.handlers: Handlers = {Offload: self._offload, offload.TellRoom: self._tell_room}
 
     async def run(self) -> None:
@@ -192,7 +204,17 @@ class Offloader(Component):
 
     async def _tell_room(self, session: Session, message: offload.TellRoom, payload: memoryview) -> Answer:
         room, shed = await self._store.room_to_spare(FULL_PERCENT), await self._shedding(message.claims)
-        return offload.RoomReply(room, len(self._placement.takers()), bool(shed)), ()
+        if self.targets is None or not self.targets.replace_holders:
+            return offload.RoomReply(room, len(self._placement.takers()), bool(shed)), ()
+        return offload.RoomReply(room, 0, await self._has_left_for_targets(message.claims), to_targets=True), ()
+
+    async def _has_left_for_targets(self, claims: Sequence[bytes]) -> bool:
+        """Whether blocks of these claims are only on targets, by their first part."""
+        for digest in (await self._on_disk(self._copies.parts_with, claims))[:1] if claims else ():
+            if part := await self._storage.readable_part(digest):
+                blocks = [block for block, _, item in part.blocks if item.claim in claims]
+                return bool(await self._storage.tier.places.find(blocks))
+        return False
 
     async def _offload(self, session: Session, message: Offload, payload: memoryview) -> Answer:
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, 0, LIST_MAX)
@@ -206,6 +228,11 @@ class Offloader(Component):
         part, claims = await self._storage.load_part(digest), {one.blocks.claim for one in ranges}
         size = sum(freed_blocks(part, claims, self._config.page_size).values())
         try:
+            if message.step is OffloadStep.SHED and self.targets is not None and self.targets.replace_holders:
+                async with asyncio.timeout(_STEP_SECONDS):
+                    left = await self.targets.evict(part, claims)
+                short = tuple(place for place, claim in enumerate(message.claims) if claim in left)
+                return OffloadReply(number + 1, size, short=short), ()
             async with asyncio.timeout(_STEP_SECONDS), self._turn:
                 match message.step:
                     case OffloadStep.SPREAD:

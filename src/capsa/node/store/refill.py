@@ -110,11 +110,11 @@ class Refiller(Component):
         for digest in await self._store.parts():
             if (part := await self._storage.readable_part(digest)) is None:
                 continue  # lost meanwhile: others give it back
-            if missing := await self._store.missing([block for block, _ in await self._wanted(part)]):
+            if missing := await self._store.missing([block for block, _ in await self.wanted(part)]):
                 await self._store.quarantine(missing)
         await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
 
-    async def _wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
+    async def wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
         """Return the blocks of a part that belong here: those counted here unless offloaded, or this node's picks."""
         node, rule = self._config.node, self._storage.copy_rule(part.owner)
         if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
@@ -256,7 +256,7 @@ class Refiller(Component):
 
     async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
         """As `_take_part`, in this store. Raises `NoSpaceError`; for a store that did so before nothing is fetched."""
-        wanted = [(block, claim) for block, claim in await self._wanted(part) if claim not in ended]
+        wanted = [(block, claim) for block, claim in await self.wanted(part) if claim not in ended]
         if self._storage.bucket is not None:  # it would pay for what only the bins of others keep
             claims = [item.claim for item in part.items if not item.retain_until]
             released = await self._storage.segments.released(part.owner, claims)
@@ -296,7 +296,7 @@ class Refiller(Component):
         if await self._has_unclaimed(part.ids):
             await store.claim(part)
             if self._members.is_own(part):  # whose own copies count: the rest is fetched as damaged blocks are
-                wanted = [block for block, _ in await self._wanted(part)]
+                wanted = [block for block, _ in await self.wanted(part)]
                 await self._store.quarantine(await self._store.missing(wanted))
 
     async def _has_unclaimed(self, blocks: Sequence[BlockId]) -> bool:

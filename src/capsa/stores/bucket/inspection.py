@@ -53,6 +53,7 @@ class Inspection:
         self._failed: dict[int, _FailedRead] = {}
         self.suspects: dict[int, ObjectInfo | None] = {}
         """The objects that `check_suspects` is to look at, and how the bucket described them, if it did."""
+        self.patience_s = _UNREADABLE_SECONDS
         self.has_forgotten = False
         """Whether an object was given up since this was cleared."""
 
@@ -99,7 +100,7 @@ class Inspection:
             stored = await self._context.run(Lane.CARE, self._table.find, number)
             if stored is None or not await self._still_fails(stored, read):
                 self._failed.pop(number, None)
-            elif loop_time() >= read.since + _UNREADABLE_SECONDS:
+            elif loop_time() >= read.since + self.patience_s:
                 await self._lose(stored, "cannot be read")
                 self._failed.pop(number, None)
 

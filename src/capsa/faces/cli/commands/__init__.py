@@ -24,6 +24,7 @@ PURPOSES: Final = {
     "getting started": {
         "init": "start a new network, as its first member",
         "join": "join a network with an invite",
+        "target": "keep a copy of everything on a disk, a share or in a bucket",
         "resume": "restore the folders of a lost computer, and resume their backups",
         "demo": "show a whole network on this computer, in a minute",
     },

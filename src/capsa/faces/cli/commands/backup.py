@@ -40,6 +40,7 @@ from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
 
 EXPLANATION: Final = (
@@ -47,6 +48,9 @@ EXPLANATION: Final = (
     "folder as it is. Without FOLDER, backs up all that have a schedule. The exit code is 0 if all is stored with all "
     "copies, 4 if copies are still to come, and 1 if a file could not be read: then the snapshot is partial. A "
     "file that keeps changing is stored as it was read, and named.\n\n"
+    "--to names a disk, a share or a bucket that gets a complete copy of all this computer's files: see 'capsa help "
+    "target'. The backup fails if that target is absent. While the network has no other node, a target that has "
+    "everything is enough for exit code 0.\n\n"
     "A folder that has become empty, or nearly, is refused: its disk may not be mounted. If over a tenth of the files, "
     "and more than twenty, went or changed, the snapshot before is pinned until you run 'capsa meant'. With --meant "
     "neither happens.\n\n"
@@ -62,6 +66,7 @@ EXPLANATION: Final = (
 )
 EXAMPLES: Final = (
     ("capsa backup ~/Documents", "back up a folder now"),
+    ("capsa backup ~/Documents --to /media/usb", "also to a disk, now and from now on"),
     ("capsa backup ~/Documents --daily 03:00 --exclude '*.tmp'", "now, and every night"),
     ("capsa backup /srv/shop --every 6h --before 'pg_dump shop -f /srv/shop/db.sql'", "dump a database first"),
     ("capsa backup --as shop.sql --daily 03:00 --stdin-from pg_dump shop", "back up a dump without a file"),
@@ -81,6 +86,10 @@ _VALUES: Final = (
     "after",
     "daily",
     "every",
+    "to",
+    "endpoint",
+    "region",
+    "credentials",
 )
 
 
@@ -88,6 +97,7 @@ def add_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("paths", nargs="*", metavar="FOLDER", help="folders or files (default: all that have a schedule)")
     add("--as", dest="key", metavar="KEY", help="store one folder under this name")
+    add("--to", metavar="TARGET", help="also to this folder or s3://BUCKET/PREFIX, now and from now on")
     add("--exclude", action="append", metavar="G", help="leave out matching files, as in .capsaignore")
     add("--exclude-file", action="append", metavar="FILE", help="leave out what restic's patterns in this file match")
     add("--exclude-if-present", action="append", metavar="NAME", help="leave out folders that have such a file")
@@ -110,6 +120,7 @@ def add_options(parser: ArgumentParser) -> None:
     add("--before", metavar="CMD", help="run this first, such as the dump of a database")
     add("--after", metavar="CMD", help="run this afterwards, such as a ping")
     add_rules(parser)
+    add_service(parser)
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--list", action="store_true", help="show the schedules, and back up nothing")
     instead("--stop", action="store_true", help="end the schedule of a folder")
@@ -164,7 +175,7 @@ def _arguments(options: Namespace) -> BackupArguments:
         raise UsageError("--stop and --resume take folders, --list takes none, and neither takes other options.")
     if options.key is not None and len(options.paths) != 1:
         raise UsageError("--as is for one folder.", "Back them up one at a time.")
-    if not options.paths and how.keys() - {"dry_run", "reread", "verbose"}:
+    if not options.paths and how.keys() - {"dry_run", "reread", "verbose", "to", "endpoint", "region", "credentials"}:
         raise UsageError("These options need a folder.", "Name one, or leave them out to back up all as scheduled.")
     return cast(BackupArguments, how)
 
@@ -182,7 +193,7 @@ def _command_of(words: list[str]) -> str:
 async def _back_up(
     connection: HomeConnection, path: str, key: str | None, how: BackupArguments, screen: Screen
 ) -> Exit:
-    began, dry_run = time.monotonic(), how.get("dry_run", False)
+    began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
     with Progress(screen, "backup") as progress:
         files = PutReport(screen, many=True, serving=connection.facts.serving, dry_run=dry_run)
 
@@ -196,12 +207,26 @@ async def _back_up(
             ):
                 files.add(result)
 
+        def copy(size: int) -> None:
+            nonlocal copied
+            progress.begin(f"{show_size(copied := copied + size)} copied to targets")
+            progress(0)
+
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the backup or restore of {name} that is running."))
 
         async with nullcontext() if dry_run else progress.watching(connection, wanted=connection.facts.copies + 1):
             done = await backup(
-                connection, path, key, how, report=report, progress=progress, begin=progress.begin, on_busy=wait
+                connection,
+                path,
+                key,
+                how,
+                report=report,
+                progress=progress,
+                begin=progress.begin,
+                on_busy=wait,
+                on_target=lambda added: show_added(added, screen),
+                on_copying=copy,
             )
     for name, what in done.changes.items():
         screen.result(safe_line(f"{name}: {what}"))
@@ -213,6 +238,7 @@ async def _back_up(
         screen.note(safe_line(note))
     for line in _summary(connection, done, time.monotonic() - began, dry_run=dry_run):
         screen.say(safe_line(line))
+    show_updates(done.targets, [done.target], screen)
     made, pinned, late = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned, done.late))
     facts = {name: value for name, value in asdict(done).items() if name != "snapshot"}
     screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned, "late": late}})
@@ -235,14 +261,15 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
         f"{count_of(made.files, 'file')}, {show_size(made.size)}"
         + (f"; {count_of(done.forgotten, 'older one')} forgotten" if done.forgotten else ""),
     ]
-    if copies := done.copies:
+    if (copies := done.copies) and not (done.alone and done.targets):
         later = "the node makes" if connection.facts.serving else "'capsa up' makes"
         where = _show_places(copies.durable, done.holders, here=not done.remote)
         rest = f"; {later} the others" if done.exit_code == Exit.FEWER_COPIES else ""
         rest = f"; no space for more at {join(done.full)}, see 'capsa status'" if done.full else rest
         lines.append(f"{show_copies(copies.durable, copies.wanted, copies.offline, ())}, on {where}{rest}")
     if done.remote:
-        lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on other computers.")
+        where = "targets" if done.alone else "other computers"
+        lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on {where}.")
     if done.schedule:
         [rule] = [rule for rule in kept_rules(connection.home.root) if rule.key == done.key]
         keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""

@@ -14,6 +14,7 @@ from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ID_SHOWN
+from capsa.api.recovery import find_source
 from capsa.api.results import Backups, RecoveredHome
 from capsa.api.schedule.backups import list_backups
 from capsa.core.keys import OwnerKeys
@@ -34,15 +35,19 @@ from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.faces.cli.runner import run
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.targets import add_service, service_of
 
 EXPLANATION: Final = (
     "This computer becomes another device of the same owner: it can list and fetch all files, and what you store "
     "here appears on the other devices. If fewer than three members answer, very recent files may be missing: "
     "repeat the command when more are online.\n\n"
+    "--from recovers from a target, with the words alone, and no member need answer. The target is only read. Keep it "
+    "plugged in until your files are restored.\n\n"
     "--replaces revokes a lost computer of yours for good, unless it still answers. This one goes on with its folders, "
     "for --mirror, snapshots and backups. At a terminal you are asked; --replaces '' means none."
 )
 EXAMPLES: Final = (
+    ("capsa recover --from /media/usb", "from a disk that was a target; asks for the 24 words"),
     ("capsa recover --kit kit.txt --name laptop", "with a recovery kit, which has the words and a card"),
     ("capsa recover --kit kit.txt card.txt", "with another member's card, if the kit's is too old"),
     ("capsa recover --phrase-file words.txt capsa-card:…", "with a card, and the 24 words in a file"),
@@ -62,6 +67,10 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--phrase-file", type=expanded, metavar="F", help="a file with the 24 words ('-': stdin); default: ask"
     )
+    parser.add_argument(
+        "--from", dest="source", metavar="TARGET", help="a folder or s3://BUCKET/PREFIX to recover from"
+    )
+    add_service(parser)
     parser.add_argument("--name", default="", metavar="N", help="a name for this computer, such as laptop")
     parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and go on with its folders")
     add_keys(parser, making=True)
@@ -70,13 +79,23 @@ def add_options(parser: ArgumentParser) -> None:
 def main(options: Namespace, screen: Screen) -> None:
     """Make a home for an owner who has others; a repeat in the same folder asks all members again."""
     root = home_root(options)
-    if options.replaces and not (options.card or options.kit or options.phrase_file) and Home.exists(root):
+    if (
+        options.replaces
+        and not (options.card or options.kit or options.phrase_file or options.source)
+        and Home.exists(root)
+    ):
         run(_replace_at_home(options, screen))
         return
-    entropy, card = _given(options, screen)
+    source = None
+    if options.source is None:
+        entropy, card = _given(options, screen)
+    else:
+        entropy, offered = _given_with_source(options, screen)
+        source, card = run(find_source(options.source, service_of(options), entropy, offered))
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
-    run(_recover(recovering(root, entropy, card, name=options.name, passphrase=passphrase), options.replaces, screen))
+    recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
+    run(_recover(recovery, options.replaces, screen))
 
 
 async def _recover(
@@ -85,7 +104,8 @@ async def _recover(
     async with recovery as (connection, home):
         show_ids(home, screen)
         screen.result(f"files    {home.files}")
-        screen.result(f"answered {home.answered} of {home.others} other members")
+        if home.others or home.answered:
+            screen.result(f"answered {home.answered} of {home.others} other members")
         for warning in home.warnings:
             screen.note(warning)
         replaced, backups = None, Backups()
@@ -178,6 +198,16 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
         problem, advice = (error.message, error.hint) if has_card(kit) else ("This kit has no contact card.", "")
         hint = f"{advice} A card from any member ('capsa card') does as well: give it as CARD in addition to --kit."
         raise UsageError(problem, hint.strip()) from None
+
+
+def _given_with_source(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard | None]:
+    """Return the owner's entropy, and the card if one was given: a target needs none."""
+    if options.kit is not None and options.phrase_file is not None:
+        raise UsageError("A kit already has the recovery words.", "Leave out --kit or --phrase-file.")
+    card = None if options.card is None else _card_text(options.card)
+    words = read_text(options.kit) if options.kit is not None else _phrase_text(options.phrase_file, screen)
+    card = card or (words if has_card(words) else None)
+    return read_phrase(words), None if card is None else parse_card_or_invite(card)
 
 
 def _card_text(given: str | None) -> str:

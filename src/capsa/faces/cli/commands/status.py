@@ -29,7 +29,8 @@ _NODES_SHOWN: Final = 3
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
-    "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until bucket s3 dav"
+    "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until bucket s3 dav "
+    "targets"
 )
 
 EXAMPLES: Final = (
@@ -97,6 +98,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("drill", f"passed {rfc3339(status.drilled.timestamp())}" if status.drilled else ""),
         ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
         ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),
+        *(("target", safe_line(f"{target.name}: {target.sentence}")) for target in status.targets),
         ("S3", safe_line(status.s3 or "")),
         ("WebDAV", safe_line(status.dav or "")),
         ("distrusts", _nodes(status.distrusted)),

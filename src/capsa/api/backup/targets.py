@@ -1,0 +1,33 @@
+"""Update the targets, as the last step of a backup or by itself. Nothing is deleted there after a mass change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from capsa.api.backup.mass_changes import look_for_changes, read_watch
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.targets.tasks import TargetUpdate, update_targets
+from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.errors import CapsaError
+
+
+async def sync_targets(
+    connection: HomeConnection, names: Sequence[str] = (), *, check: bool = False, progress: Progress = ignore_progress
+) -> list[TargetUpdate]:
+    """Do as `update_targets`. With unlocked keys, also free the space of what has been in their bins long enough."""
+    may_delete = None if connection.opened is None else partial(_is_calm, connection)
+    return await update_targets(connection, names, check=check, may_delete=may_delete, progress=progress)
+
+
+async def _is_calm(connection: HomeConnection) -> bool:
+    """Whether the whole catalog can be read, and the owner has acknowledged every mass change."""
+    try:
+        contents = await connection.contents()
+        await look_for_changes(connection, contents)
+        is_pinned = any(Snapshot.of(one).pinned for one in await find_snapshots(connection))
+    except CapsaError:
+        return False
+    watch = read_watch(connection.home.root)
+    return not (contents.gaps or contents.awaited or is_pinned or watch is None or watch.findings())

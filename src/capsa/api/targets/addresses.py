@@ -1,0 +1,63 @@
+"""Read the place of a target as people type it: a folder, or `s3://BUCKET/PREFIX`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, TypedDict
+
+from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
+from capsa.api.home.places import absolute
+from capsa.api.home.target_places import disk_of, mount_of
+from capsa.api.keywords import check_keywords
+from capsa.core.control.targets import TargetAddress
+from capsa.core.targets.layout import FOLDER
+from capsa.errors import UnreachableError, UsageError
+from capsa.stores.targets.directory import in_own_thread
+
+_ANSWER_SECONDS: Final = 20.0
+_PATH_SIZE_MAX: Final = 3000
+_URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
+
+
+class BucketArguments(TypedDict, total=False):
+    """How the service of a target in a bucket is reached."""
+
+    endpoint: str
+    """Its URL; by default Amazon's."""
+    region: str
+    credentials: str | os.PathLike[str]
+    """A file with the access key. Without one, the node reads `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`."""
+
+
+async def parse_address(place: str | os.PathLike[str], service: BucketArguments) -> TargetAddress:
+    """Return the address of a target; raises `UsageError`. A folder need not exist: its disk may be unplugged."""
+    check_keywords(service, BucketArguments.__annotations__)
+    text = os.fspath(place)
+    if text.strip().lower().startswith("s3://"):
+        credentials = os.fsencode(absolute(os.fspath(service["credentials"]))) if service.get("credentials") else b""
+        endpoint, region = check_endpoint(service.get("endpoint", "")), check_region(service.get("region", ""))
+        return TargetAddress(check_store(text).encode(), b"", endpoint, region, credentials)
+    if not text or "\0" in text or len(os.fsencode(text)) > _PATH_SIZE_MAX or _URL.match(text):
+        raise UsageError("A target is a folder, or s3://BUCKET/PREFIX.", "Mount a share first, and give its folder.")
+    if any(service.values()):
+        raise UsageError("An endpoint, a region and credentials are only for a target in a bucket.", "Leave them out.")
+    try:
+        async with asyncio.timeout(_ANSWER_SECONDS):
+            path = await in_own_thread(lambda: Path(os.path.realpath(absolute(text))))
+    except TimeoutError:
+        raise UnreachableError(f"{text} does not answer.", "Check the share and the network.") from None
+    location = os.fsencode(path.parent if path.name == FOLDER else path)
+    return TargetAddress(location, mount_of(location))
+
+
+async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:
+    """Whether a target would be lost together with a path; False if that cannot be found out."""
+    with suppress(OSError, TimeoutError):
+        async with asyncio.timeout(_ANSWER_SECONDS):
+            folder = Path(os.fsdecode(address.location))
+            return not address.is_bucket and await in_own_thread(lambda: disk_of(folder) == disk_of(path))
+    return False

@@ -1,0 +1,130 @@
+"""List this computer's targets, with the snapshots that each one lacks."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.results import moment_if
+from capsa.core.control.targets import ListTargets, TargetLine, Targets
+from capsa.core.health.targets import OVERDUE_DAYS, describe_target, is_overdue
+from capsa.core.text.times import moment
+from capsa.errors import CapsaError, NotFoundError, UnknownKindError
+
+if TYPE_CHECKING:
+    from capsa.client.listings.snapshots import StoredSnapshot
+
+_ID_SIZE_MIN: Final = 4
+
+
+class Target(Struct, frozen=True):
+    """A folder or a bucket with a complete copy of this computer's files."""
+
+    id: str
+    name: str
+    location: str
+    """Where it was seen last."""
+    updated: datetime | None
+    """When it last had everything."""
+    current: bool
+    """Whether it has everything now."""
+    present: bool
+    """Whether it was there when the node looked last."""
+    busy: bool
+    """Whether it is being written, and must not be unplugged."""
+    overdue: bool
+    same_disk: bool
+    """Whether it is on the same disk as the files."""
+    size: int
+    """The bytes that this computer has on it."""
+    only_there: int
+    """The bytes that are neither in this computer's store nor on another target."""
+    bin_days: int
+    failure: str
+    sentence: str
+    """All that in words."""
+    lacks: tuple[str, ...] | None = None
+    """The ids of this computer's snapshots that it does not have; None while the keys are locked."""
+
+
+async def ask_targets(connection: HomeConnection, *, look: bool = False) -> tuple[TargetLine, ...]:
+    """Return what the node knows of the targets; a running node of an earlier release knows none."""
+    with suppress(UnknownKindError):
+        return (await connection.link.ask(ListTargets(look), Targets)).lines
+    return ()
+
+
+async def list_targets(connection: HomeConnection) -> list[Target]:
+    """Return the targets, after a look at which disks are plugged in."""
+    return await describe_targets(connection, await ask_targets(connection, look=True))
+
+
+async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLine]) -> list[Target]:
+    """Return what the node says of targets as programs see it."""
+    snapshots: Sequence[StoredSnapshot] | None = None
+    if connection.opened is not None and not all(line.is_current for line in lines):
+        from capsa.client.listings.snapshots import read_snapshots  # here, since most homes have no target
+
+        with suppress(CapsaError):
+            snapshots = await read_snapshots(connection.link, await connection.contents())
+    now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
+    targets = []
+    for line in lines:
+        lacks = () if line.is_current else None if snapshots is None else _lacking(connection, line, snapshots)
+        targets.append(
+            Target(
+                line.id,
+                line.name,
+                line.address.location.decode(errors="replace"),
+                moment_if(line.updated),
+                line.is_current,
+                line.is_present,
+                line.is_busy,
+                is_overdue(line, now.timestamp(), days),
+                line.shares_disk,
+                line.size,
+                line.only_there,
+                line.bin_days,
+                line.failure,
+                describe_target(line, lacks or (), now),
+                lacks,
+            )
+        )
+    return targets
+
+
+def _lacking(connection: HomeConnection, line: TargetLine, snapshots: Sequence[StoredSnapshot]) -> tuple[str, ...]:
+    home = connection.home.node
+    had = max((mark.sequence for mark in line.heads if mark.device == home), default=0)
+    later = (one for one in snapshots if one.entry.dot.device == home and one.entry.dot.sequence > had)
+    # Compaction writes an old snapshot again, with the same id.
+    return tuple(one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
+
+
+def overdue_days(connection: HomeConnection) -> int:
+    """Return after how many days without an update a target is overdue."""
+    return settings_or_defaults(connection.home.root).target_days or OVERDUE_DAYS
+
+
+def find_target(lines: Sequence[TargetLine], word: str) -> TargetLine | None:
+    """Return the target with this name, or with an id that begins so."""
+    typed = word.strip().casefold()
+    by_id = [line for line in lines if len(typed) >= _ID_SIZE_MIN and line.id.startswith(typed)]
+    return next((line for line in lines if line.name.casefold() == typed), by_id[0] if len(by_id) == 1 else None)
+
+
+def named_target(lines: Sequence[TargetLine], word: str) -> TargetLine:
+    """Return the target with this name, id or location; `NotFoundError` if there is none."""
+    location = os.fsencode(word.rstrip("/"))
+    there = [line for line in lines if line.address.location == location]
+    if (found := find_target(lines, word) or (there[0] if len(there) == 1 else None)) is None:
+        known = f"This computer has: {', '.join(line.name for line in lines)}." if lines else "This computer has none."
+        raise NotFoundError(f"No target is called {word!r}.", known)
+    return found

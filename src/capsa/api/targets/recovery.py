@@ -1,0 +1,75 @@
+"""Recover from a target, with the recovery words alone."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.target_places import SystemPlaces
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.targets.addresses import is_on_same_disk
+from capsa.api.targets.tasks import run_task
+from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Task
+from capsa.core.keys import OwnerKeys
+from capsa.core.members.cards import ContactCard, make_card
+from capsa.core.signatures import decode_signed
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.targets.state import state_key
+from capsa.core.text.quantities import count_of, show_age
+from capsa.errors import IntegrityError, NotFoundError, RefusedError
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import list_states, read_descriptor, read_newest_state
+from capsa.stores.targets.directory import AbsentError
+
+
+@dataclass(frozen=True, slots=True)
+class TargetSource:
+    """A `RecoverySource`. Its `card` has the network and its secret, and no addresses: the states have these."""
+
+    address: TargetAddress
+    card: ContactCard
+    progress: Progress = ignore_progress
+
+    async def read_into(self, connection: HomeConnection) -> Sequence[str]:
+        shares_disk = await is_on_same_disk(self.address, connection.home.root)
+        request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
+        line = (await connection.link.ask(request, TargetAdded)).line
+        done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
+        age = show_age(max(0.0, connection.clock.now() - done.as_of))
+        notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
+        if done.lacking:
+            notes.append(f"It lacks {count_of(done.lacking, 'block')}. 'capsa verify' names the files that need them.")
+        return notes
+
+
+async def find_target_source(
+    address: TargetAddress, keys: OwnerKeys, progress: Progress = ignore_progress
+) -> TargetSource | None:
+    """Return the target at an address, ready to recover from; None if there is none. It is only read.
+
+    Raises `RefusedError` if it is somebody else's, and `NotFoundError` if no backup on it was ever finished.
+    """
+    places, place = SystemPlaces(), os.fsdecode(address.location)
+    try:
+        descriptor = await read_descriptor(places, address)
+    except AbsentError:
+        raise NotFoundError(f"There is no folder {place}.", "Plug in its disk, and check the path.") from None
+    if descriptor is None:
+        return None
+    if descriptor.owner != keys.owner.hex():
+        raise RefusedError(
+            "This target does not belong to the owner of these recovery words.", "Check that they are the right ones."
+        )
+    requests = Requests(places.open(address, descriptor.folder), SystemClock(), SystemEntropy())
+    if not (states := await list_states(requests)):
+        raise NotFoundError(
+            "No backup to this target was ever finished.", "Recover from another target, or from a member."
+        )
+    for names in sorted(states.values(), key=lambda names: -names[-1].time):
+        if newest := await read_newest_state(requests, names, state_key(keys)):
+            state = newest[1]
+            return TargetSource(address, make_card(decode_signed(state.founding), state.secrets[0], ()), progress)
+    raise IntegrityError("All states on this target are damaged.", "Recover from another target, or from a member.")

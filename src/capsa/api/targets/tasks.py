@@ -1,0 +1,203 @@
+"""Add targets, update them, remove them, and import another member's. The home's node does the work."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
+from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
+from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, TargetLine, TargetWork, Task, WorkOnTarget
+from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.targets.layout import NAME_SIZE_MAX
+from capsa.core.targets.state import state_key
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, UsageError
+from capsa.stores.targets.directory import is_absence
+
+_BIN_DAYS_MAX: Final = 3650
+
+MayDelete = Callable[[], Awaitable[bool]]
+"""Returns whether anything may be deleted from a target now. It is asked at most once a day for each."""
+
+
+class AddedTarget(Struct, frozen=True):
+    """A target that this computer uses from now on."""
+
+    target: Target
+    new: bool
+    """Whether it was unknown to this computer."""
+    size: int
+    """The bytes that this computer has stored so far, all of which go to a `new` target."""
+
+
+class TargetUpdate(Struct, frozen=True):
+    """What became of the update of one target."""
+
+    id: str
+    name: str
+    state: str
+    """`current` if it has everything, `absent`, or `failed`."""
+    copied: int = 0
+    """In bytes."""
+    repaired: int = 0
+    """How many blocks were missing or damaged on it, and were written again."""
+    freed: int = 0
+    """In bytes."""
+    failure: str = ""
+    advice: str = ""
+    same_disk: bool = False
+    is_disk: bool = True
+    """Whether it is a folder, not a bucket."""
+
+
+class ImportedTarget(Struct, frozen=True):
+    """What this node took from another member's target."""
+
+    size: int
+    """In bytes."""
+    left_out: int
+    """How many further blocks it should hold, but has no space for."""
+
+
+async def add_target(
+    connection: HomeConnection,
+    place: str | os.PathLike[str],
+    service: BucketArguments,
+    *,
+    name: str = "",
+    bin_days: int | None = None,
+    source: Path | None = None,
+) -> AddedTarget:
+    """Use the target in a folder or a bucket from now on, and create it if there is none. Nothing is copied yet.
+
+    For the backup of a `source`, `place` may also be a target's name, and no second target is created where one is
+    expected: its disk is not plugged in. Raises `RefusedError` if the target is somebody else's.
+    """
+    if len(name) > NAME_SIZE_MAX - 3 or not name.isprintable() or "/" in name:
+        raise UsageError(f"A target's name has up to {NAME_SIZE_MAX - 3} printable characters, and no slash.")
+    if bin_days is not None and not 1 <= bin_days <= _BIN_DAYS_MAX:
+        raise UsageError(f"A target keeps removed files for 1 to {_BIN_DAYS_MAX:,} days.")
+    lines = await ask_targets(connection)
+    if source is not None and (known := find_target(lines, os.fspath(place))):
+        return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
+    address = _with_known_service(await parse_address(place, service), lines)
+    shares_disk = await is_on_same_disk(address, source or connection.home.root)
+    request = AddTarget(address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None)
+    try:
+        added = await connection.link.ask(request, TargetAdded)
+    except CapsaError as error:
+        if is_absence(error):
+            raise NotFoundError(f"There is no folder {place}.", "Plug in its disk, or create the folder.") from None
+        raise
+    if not added.line.is_present and source is None:
+        raise RefusedError(
+            f"{place} is where the disk of {added.line.name} is mounted, but no disk is mounted there now.",
+            f"Plug in a disk. To use this folder all the same, first run: capsa target remove {added.line.name}",
+        )
+    return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size)
+
+
+def _with_known_service(address: TargetAddress, lines: Sequence[TargetLine]) -> TargetAddress:
+    """Return a bucket's address with the settings that were remembered, unless new ones are given."""
+    if address.is_bucket and not (address.endpoint or address.region or address.credentials):
+        return next((line.address for line in lines if line.address.location == address.location), address)
+    return address
+
+
+async def update_targets(
+    connection: HomeConnection,
+    names: Sequence[str] = (),
+    *,
+    check: bool = False,
+    may_delete: MayDelete | None = None,
+    progress: Progress = ignore_progress,
+) -> list[TargetUpdate]:
+    """Update some targets, by default all; one that is absent or fails does not stop the others.
+
+    With `check`, all that this computer has on a target is read first, and what is damaged is written again.
+    """
+    lines = await ask_targets(connection)
+    chosen = {line.id: line for line in [named_target(lines, name) for name in names] or lines}
+    task = Task.CHECK if check else Task.UPDATE
+    return [await _update(connection, line, task, may_delete, progress) for line in chosen.values()]
+
+
+async def _update(
+    connection: HomeConnection, line: TargetLine, task: Task, may_delete: MayDelete | None, progress: Progress
+) -> TargetUpdate:
+    outcome = partial(TargetUpdate, line.id, line.name, same_disk=line.shares_disk, is_disk=not line.address.is_bucket)
+    try:
+        try:
+            done, freed = await run_task(connection, task, line.id, progress=progress), 0
+        except NoSpaceError:
+            if may_delete is None or not await may_delete():
+                raise
+            done = await run_task(connection, Task.COLLECT, line.id, progress=progress)
+            freed = done.freed
+    except CapsaError as error:
+        state = "absent" if is_absence(error) else "failed"
+        return outcome(state, failure=error.message, advice=error.hint)
+    if done.lacking:
+        [failure] = [one.failure for one in await ask_targets(connection) if one.id == line.id] or [""]
+        advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
+        return outcome("failed", done.copied, done.repaired, 0, failure, advice)
+    if done.is_collection_due and may_delete is not None and await may_delete():
+        with suppress(CapsaError):  # the next update tries again
+            freed = (await run_task(connection, Task.COLLECT, line.id)).freed
+    return outcome("current", done.copied, done.repaired, freed)
+
+
+async def remove_target(
+    connection: HomeConnection, name: str, *, force: bool = False, progress: Progress = ignore_progress
+) -> Target:
+    """Stop using a target; nothing is deleted from it. Data that is only there is copied to this computer first.
+
+    If that cannot be done, the target stays, unless `force` is given: then this computer gives up that data.
+    """
+    line = named_target(await ask_targets(connection), name)
+    [target] = await describe_targets(connection, [line])
+    try:
+        await run_task(connection, Task.REMOVE, line.id, progress=progress)
+    except CapsaError as error:
+        if not force:
+            error.hint = f"{error.hint} If it is lost for good, add --force.".lstrip()
+            raise
+        await run_task(connection, Task.ABANDON, line.id)
+    return target
+
+
+async def import_target(
+    connection: HomeConnection,
+    place: str | os.PathLike[str],
+    service: BucketArguments,
+    progress: Progress = ignore_progress,
+) -> ImportedTarget:
+    """Have the running node take the blocks that it should hold from another member's target, which is only read."""
+    done = await run_task(connection, Task.IMPORT, address=await parse_address(place, service), progress=progress)
+    return ImportedTarget(done.copied, done.lacking)
+
+
+async def run_task(
+    connection: HomeConnection,
+    task: Task,
+    target: str = "",
+    *,
+    address: TargetAddress | None = None,
+    progress: Progress = ignore_progress,
+) -> TargetWork:
+    """Have the node carry out a task, and wait for its end; a node that restarts begins it again."""
+    request, told = WorkOnTarget(connection.entropy.take(CLAIM_ID_SIZE), task, target, address), 0
+    while True:
+        work = await connection.link.ask(request, TargetWork)
+        progress(max(0, work.copied - told))
+        told = work.copied
+        if work.is_done:
+            return work

@@ -1,0 +1,149 @@
+"""Messages to the home's node about targets: add, list and remove them, and have it work on one."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+
+from capsa.core.messages import Claim16, Count, Id, Message, Text
+
+TARGETS_MAX: Final = 32
+_Path = Annotated[bytes, Meta(max_length=4096)]
+
+
+class TargetAddress(Struct, frozen=True, array_like=True):
+    """Where a target is: the absolute path of a folder, or `s3://BUCKET/PREFIX` with the settings of its service."""
+
+    location: _Path
+    mount: _Path = b""
+    """The mount point of the folder's file system. The same path below another one is where the disk may turn up."""
+    endpoint: Text = ""
+    region: Text = ""
+    credentials: _Path = b""
+    """The file with the bucket's access key; without one, the environment has it."""
+
+    @property
+    def is_bucket(self) -> bool:
+        return self.location.startswith(b"s3://")
+
+
+class DeviceMark(Struct, frozen=True, array_like=True):
+    """The number of the newest head of a device that a target has."""
+
+    device: Id
+    sequence: Count
+
+
+class TargetLine(Struct, frozen=True, array_like=True):
+    """What the node knows of one target. Times are Unix times; 0 stands for never."""
+
+    id: Text
+    name: Text
+    address: TargetAddress
+    added: Count
+    updated: Count = 0
+    """When it last had everything."""
+    heads: Annotated[tuple[DeviceMark, ...], Meta(max_length=1024)] = ()
+    """The catalog that it had then."""
+    is_current: bool = False
+    """Whether that is the catalog of this moment."""
+    is_present: bool = False
+    """Whether it was there when the node looked last."""
+    is_busy: bool = False
+    shares_disk: bool = False
+    """Whether it is on the same disk as the files, and so would be lost with them."""
+    size: Count = 0
+    """The bytes that this computer has on it."""
+    only_there: Count = 0
+    """The bytes that are neither on this computer nor on another target."""
+    bin_days: Count = 0
+    failure: Text = ""
+    """Why the last update did not finish, unless the target was simply absent."""
+
+
+class ListTargets(Message, frozen=True, array_like=True):
+    """Ask for the targets. With `look`, the node first looks which disks are plugged in. The reply is `Targets`."""
+
+    code = 300
+    look: bool = False
+
+
+class Targets(Message, frozen=True, array_like=True):
+    code = 301
+    lines: Annotated[tuple[TargetLine, ...], Meta(max_length=TARGETS_MAX)]
+
+
+class AddTarget(Message, frozen=True, array_like=True):
+    """Use the target at an address from now on, and create it if there is none. The reply is `TargetAdded`.
+
+    `key` is the owner's `state_key`. Where a known target is expected, a new one is created only `in_its_place`.
+    """
+
+    code = 302
+    address: TargetAddress
+    key: Id
+    name: Text = ""
+    bin_days: Count = 0
+    shares_disk: bool = False
+    in_its_place: bool = False
+
+    def __repr__(self) -> str:
+        return "AddTarget()"
+
+
+class TargetAdded(Message, frozen=True, array_like=True):
+    """The target; whether it `is_new` to this computer; and the bytes of this computer's files."""
+
+    code = 303
+    line: TargetLine
+    is_new: bool
+    size: Count
+
+
+class Task(IntEnum):
+    """What the node can do with a target."""
+
+    UPDATE = 0
+    """Copy all that the target lacks, and write a new state."""
+    CHECK = 1
+    """Read all of this computer's data on it first, and replace what is damaged."""
+    COLLECT = 2
+    """Update it, and delete what has been in its bin for long enough. The command vouches that this is safe."""
+    RECOVER = 3
+    """Take in the catalogs and claims of all computers that use it. The blocks stay there."""
+    IMPORT = 4
+    """Take the blocks that this node should hold from another member's target, which has only an address."""
+    REMOVE = 5
+    """Forget it, once the blocks that only it has are fetched."""
+    ABANDON = 6
+    """Forget it, and give up those blocks."""
+
+
+class WorkOnTarget(Message, frozen=True, array_like=True):
+    """Begin a task, or ask how far the one with this random `ticket` is. The reply is `TargetWork`, or its error."""
+
+    code = 304
+    ticket: Claim16
+    task: Task
+    id: Text = ""
+    address: TargetAddress | None = None
+
+
+class TargetWork(Message, array_like=True, frozen=True):
+    """How far a task is."""
+
+    code = 305
+    is_done: bool
+    copied: Count = 0
+    """In bytes."""
+    lacking: Count = 0
+    """How many needed blocks could not be found, or had no room."""
+    repaired: Count = 0
+    """How many blocks were missing or damaged on the target, and were written again."""
+    freed: Count = 0
+    """In bytes."""
+    is_collection_due: bool = False
+    as_of: Count = 0
+    """The Unix time of the newest state that was recovered."""

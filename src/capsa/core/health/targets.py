@@ -1,0 +1,63 @@
+"""Say how far a computer's targets are, and judge them: an absent disk is normal until it is overdue."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Final
+
+from capsa.core.control.targets import TargetLine
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, join
+from capsa.core.text.times import moment, tell_since
+
+OVERDUE_DAYS: Final = 14
+_NAMED_MAX: Final = 3
+
+
+def is_overdue(line: TargetLine, now: float, days: int) -> bool:
+    """Whether a target has not had everything for more than so many days."""
+    return now - (line.updated or line.added) > days * 86400
+
+
+def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
+    """Return `USB-1, as of Tuesday, and on NAS, as of 14:05`."""
+    return ", and on ".join(f"{line.name}, as of {tell_since(now, moment(line.updated))}" for line in lines)
+
+
+def describe_target(line: TargetLine, lacks: Sequence[str], now: datetime) -> str:
+    """Say how far a target is, given the ids of the snapshots that it `lacks`."""
+    as_of = f"as of {tell_since(now, moment(line.updated))}"
+    parts = [
+        f"has everything, {as_of}" if line.is_current else f"complete {as_of}" if line.updated else "not filled yet"
+    ]
+    if lacks:
+        named = [one[:ID_SHOWN] for one in lacks[-_NAMED_MAX:]]
+        earlier = [count_of(len(lacks) - _NAMED_MAX, "earlier one")] if len(lacks) > _NAMED_MAX else []
+        parts.append(f"lacks {'snapshot' if len(lacks) == 1 else 'snapshots'} {join([*named, *earlier])}")
+    elif line.updated and not line.is_current and not line.failure:
+        parts.append("lacks the changes since")
+    if line.is_busy:
+        parts.append("being updated")
+    elif not line.address.is_bucket and not line.shares_disk:
+        parts.append(
+            "not plugged in" if not line.is_present else "can be unplugged" if line.is_current else "plugged in"
+        )
+    return "; ".join(parts + ["on the same disk as your files"] * line.shares_disk)
+
+
+def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list[Finding]:
+    """Return a finding for each target whose last update failed, or that is overdue."""
+    findings = []
+    for line in lines:
+        if line.failure:
+            findings.append(Finding("target", Level.WARNING, line.failure, "Run 'capsa target sync' for advice."))
+        elif is_overdue(line, now.timestamp(), days):
+            since = tell_since(now, moment(line.updated or line.added))
+            first = "Run" if line.is_present or line.address.is_bucket else "Plug it in, and run"
+            remedy = f"{first} 'capsa target sync'. If it is gone for good, run 'capsa target remove'."
+            findings.append(
+                Finding("target", Level.WARNING, f"{line.name} has not been updated since {since}.", remedy)
+            )
+    return findings

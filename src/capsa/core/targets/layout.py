@@ -1,0 +1,87 @@
+"""What is stored on a target, and under which names (docs/format.md, "A target").
+
+    capsa-target/target.json                    the descriptor
+    capsa-target/ID/states/PREFIX-NUMBER-TIME   a state: the newest one of a prefix is its last finished update
+    capsa-target/ID/PREFIX/                     one computer's store, as in a bucket
+
+All but the descriptor is below the target's id. So nothing is ever written to another disk that takes its place.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+
+from capsa.errors import FormatError, HomeError
+
+FOLDER: Final = "capsa-target"
+DESCRIPTOR: Final = f"{FOLDER}/target.json"
+DESCRIPTOR_SIZE_MAX: Final = 4096
+STATES: Final = "states"
+VERSION: Final = 1
+ID_SIZE: Final = 8
+NAME_SIZE_MAX: Final = 64
+README: Final = (
+    b"This folder is an encrypted backup, made by capsa. Do not change or delete anything in it.\r\n"
+    b"To get the files back, install capsa, run 'capsa recover --from FOLDER', and type the 24 recovery words.\r\n"
+)
+_STATE_NAME: Final = re.compile(rf"{STATES}/([0-9a-f]{{16}})-(\d{{10}})-(\d{{12}})", re.ASCII)
+_Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+
+
+class _Versioned(Struct):
+    version: int
+
+
+class Descriptor(Struct, frozen=True):
+    """Which target this is, and whose. All ids are hexadecimal."""
+
+    version: int
+    id: Annotated[str, Meta(pattern=rf"\A[0-9a-f]{{{2 * ID_SIZE}}}\Z")]
+    name: Annotated[str, Meta(min_length=1, max_length=NAME_SIZE_MAX)]
+    owner: _Hex
+    network: _Hex
+    bin_days: Annotated[int, Meta(ge=1, le=3650)]
+    """For how long removed files stay, whatever the settings of a computer that uses the target say."""
+
+    @property
+    def folder(self) -> str:
+        """Return the folder of all its content."""
+        return f"{FOLDER}/{self.id}"
+
+    def encode(self) -> bytes:
+        return msgspec.json.format(msgspec.json.encode(self)) + b"\n"
+
+    @staticmethod
+    def parse(data: bytes) -> Descriptor:
+        """Raises `FormatError` if it is damaged, and `HomeError` if a newer capsa wrote it."""
+        try:
+            if msgspec.json.decode(data, type=_Versioned).version > VERSION:
+                raise HomeError("This target was written by a newer capsa.", "Update capsa on this computer.")
+            return msgspec.json.decode(data, type=Descriptor)
+        except (msgspec.MsgspecError, UnicodeError, RecursionError):
+            raise FormatError(f"The file {DESCRIPTOR} is damaged.") from None
+
+
+class StateName(Struct, frozen=True, order=True):
+    """The name of a state. Its `number` orders those of a `prefix`; its Unix `time` is the writer's word."""
+
+    prefix: str
+    number: int
+    time: int
+
+    def __str__(self) -> str:
+        return f"{STATES}/{self.prefix}-{self.number:010}-{self.time:012}"
+
+
+def parse_state_names(names: Iterable[str]) -> dict[str, list[StateName]]:
+    """Return the states of each prefix, the oldest first. Other names are ignored."""
+    matches = filter(None, map(_STATE_NAME.fullmatch, names))
+    found: dict[str, list[StateName]] = {}
+    for name in sorted(StateName(match[1], int(match[2]), int(match[3])) for match in matches):
+        found.setdefault(name.prefix, []).append(name)
+    return found

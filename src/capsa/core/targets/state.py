@@ -1,0 +1,70 @@
+"""A state: all that a new computer needs, besides the blocks and the recovery words, to go on where another stopped.
+
+It has the network's secrets, so it is encrypted with a key that is derived from the owner's. The node is given that
+key, and so can update a target while the owner's keys are locked. The key opens no file.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from blake3 import blake3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from msgspec import Struct
+
+from capsa.core.encoding import decode, encode
+from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
+from capsa.core.targets.layout import StateName
+from capsa.errors import IntegrityError
+
+NONCE_SIZE: Final = 12
+STATE_SIZE_MAX: Final = 64 * 1024 * 1024
+
+
+class TargetState(Struct, frozen=True, array_like=True):
+    """One finished update of one computer. Its first four fields are signed values."""
+
+    founding: bytes
+    statements: tuple[bytes, ...]
+    records: tuple[bytes, ...]
+    heads: tuple[bytes, ...]
+    secrets: tuple[bytes, ...]
+    """The network's secrets, the newest first."""
+    parts: tuple[bytes, ...]
+    """The digests of the claim parts on the target that belong to it. An interrupted update may have added others."""
+    incomplete: tuple[bytes, ...]
+    """Those of the `parts` that lack blocks which are needed."""
+    releases: tuple[bytes, ...]
+    """Signed releases of claims in the `parts` whose blocks were not copied. The store gets them after this state."""
+
+    def __repr__(self) -> str:
+        return f"TargetState(heads={len(self.heads)})"
+
+    @property
+    def digest(self) -> bytes:
+        """Return a hash of what is a reason for a new state. Node records change too often for that."""
+        return blake3(encode((self.statements, self.heads, self.secrets, self.parts, self.incomplete))).digest(16)
+
+
+def state_key(keys: OwnerKeys) -> bytes:
+    """Return the key of the states on all targets of an owner."""
+    return derive(keys.catalog, Label.TARGET_STATE)
+
+
+def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
+    """Return the bytes to store under a name; `nonce` is random."""
+    return nonce + AESGCM(key).encrypt(nonce, encode(state), _associated(name))
+
+
+def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:
+    """Return the state that was stored under a name; `IntegrityError` if it is damaged or was renamed."""
+    try:
+        plain = AESGCM(key).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _associated(name))
+    except (InvalidTag, ValueError):
+        raise IntegrityError(f"The file {name} is damaged.") from None
+    return decode(TargetState, plain, size_max=STATE_SIZE_MAX, grows=True)
+
+
+def _associated(name: StateName) -> bytes:
+    return length_prefixed(Label.TARGET_STATE.encode(), str(name).encode())

@@ -1,0 +1,151 @@
+"""`target`: disks, shares and buckets with a complete copy of this computer's files."""
+
+from __future__ import annotations
+
+from argparse import SUPPRESS, ArgumentParser, Namespace
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from capsa.api.backup.targets import sync_targets
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unlock import only_unlocked, unlock_with
+from capsa.api.targets.listing import list_targets
+from capsa.api.targets.tasks import add_target, import_target, remove_target
+from capsa.core.text.quantities import count_of, show_size
+from capsa.errors import LockedError, NotFoundError
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.inputs import whole_number
+from capsa.faces.cli.options import add_common, add_keys
+from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.start import at_home
+from capsa.faces.cli.targets import add_service, service_of, show_added, show_updates
+
+EXPLANATION: Final = (
+    "A target is a folder or a bucket with a complete, encrypted copy of this computer's files and snapshots. It needs "
+    "no node, and the 24 recovery words alone bring everything back from it: see 'capsa recover --from'. Every backup "
+    "updates the targets that are present, and a running node catches up when a disk is plugged in. A disk is "
+    "recognised wherever it is mounted, and several can take turns.\n\n"
+    "add creates a target in a folder that exists, or uses the one that is there, and fills it. sync updates targets "
+    "now; it exits with status 1 if one fails, if one that you name is absent, or if none is present. remove deletes "
+    "nothing from the target.\n\n"
+    "import is for a friend: their running node takes the copies that it should hold from your disk, so that a large "
+    "first backup need not cross the network. That takes none of your keys."
+)
+EXAMPLES: Final = (
+    ("capsa target add /media/usb --name USB-1", "copy all your files to a disk, now and with each backup"),
+    ("capsa target add s3://backups/ann --endpoint https://s3.example.net --credentials key.txt", "or to a bucket"),
+    ("capsa target list", "see what each target has"),
+    ("capsa target sync --check", "read everything on them, and repair what is damaged"),
+    ("capsa target import /media/usb", "at a friend's computer: take your copies from the disk"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    actions = parser.add_subparsers(
+        dest="action", metavar="ACTION", required=True, help="add, list, sync, remove or import"
+    )
+    for name, summary, arguments in (
+        ("add", "use a folder or a bucket as a target, and fill it", _add_add),
+        ("list", "list the targets, and what each one lacks", lambda _: None),
+        ("sync", "update the targets that are present", _add_sync),
+        ("remove", "stop using a target", _add_remove),
+        ("import", "take another member's copies from their target", _add_place),
+    ):
+        action = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.", allow_abbrev=False)
+        arguments(action)
+        add_common(action, home=SUPPRESS, json=SUPPRESS, quiet=SUPPRESS)
+
+
+def _add_place(parser: ArgumentParser) -> None:
+    parser.add_argument("place", metavar="FOLDER|s3://BUCKET/PREFIX", help="where the target is")
+    add_service(parser)
+
+
+def _add_add(parser: ArgumentParser) -> None:
+    _add_place(parser)
+    parser.add_argument("--name", default="", metavar="N", help="what to call it (default: the name of its folder)")
+    parser.add_argument("--bin-days", metavar="N", help="for how long a new target keeps removed files (default: 30)")
+    add_keys(parser)
+
+
+def _add_sync(parser: ArgumentParser) -> None:
+    parser.add_argument("names", nargs="*", metavar="NAME", help="the targets to update (default: all)")
+    parser.add_argument("--check", action="store_true", help="read everything on them, and repair what is damaged")
+
+
+def _add_remove(parser: ArgumentParser) -> None:
+    parser.add_argument("name", metavar="NAME", help="the name or the id of the target")
+    parser.add_argument("--force", action="store_true", help="also if data that is only there cannot be fetched")
+
+
+async def main(options: Namespace, screen: Screen) -> Exit | None:
+    """Add, list, update, remove or import a target."""
+    async with at_home(options, keys=options.action == "add", members=options.action in ("add", "sync")) as connection:
+        if options.action == "add":
+            days = None if options.bin_days is None else whole_number(options.bin_days, "--bin-days")
+            added = await add_target(connection, options.place, service_of(options), name=options.name, bin_days=days)
+            show_added(added, screen)
+            return await _sync(connection, [added.target.id], screen, check=False)
+        if options.action == "sync":
+            return await _sync(await _with_open_keys(connection), options.names, screen, check=options.check)
+        if options.action == "list":
+            await _list(await _with_open_keys(connection), screen)
+        elif options.action == "remove":
+            await _remove(connection, options, screen)
+        else:
+            return await _import(connection, options, screen)
+    return None
+
+
+async def _with_open_keys(connection: HomeConnection) -> HomeConnection:
+    """Return the connection with the owner's keys, if that takes no passphrase."""
+    with suppress(LockedError):
+        return replace(connection, opened=await unlock_with(only_unlocked)(connection.home, connection.link))
+    return connection
+
+
+async def _sync(connection: HomeConnection, names: Sequence[str], screen: Screen, *, check: bool) -> Exit | None:
+    with Progress(screen, "target") as progress:
+        updates = await sync_targets(connection, names, check=check, progress=progress)
+    if not updates:
+        raise NotFoundError("This computer has no target.", "Add one with 'capsa target add FOLDER'.")
+    is_all_absent = all(one.state == "absent" for one in updates)
+    wanted = [one.id for one in updates if names or is_all_absent]
+    show_updates(updates, wanted, screen)
+    for update in updates:
+        screen.document({"update": update})
+    return Exit.FAILED if any(one.state == "failed" or (one.state == "absent" and wanted) for one in updates) else None
+
+
+async def _list(connection: HomeConnection, screen: Screen) -> None:
+    targets = await list_targets(connection)
+    for target in targets:
+        screen.document(target)
+        only = f", {show_size(target.only_there)} of it only there" if target.only_there else ""
+        screen.result(safe_line(f"{target.name}  {target.location}  {show_size(target.size)}{only}; {target.sentence}"))
+        if target.failure:
+            screen.warn(target.failure)
+    if not targets:
+        screen.note("This computer has no target. 'capsa target add FOLDER' makes one.")
+
+
+async def _remove(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+    with Progress(screen, "target") as progress:
+        target = await remove_target(connection, options.name, force=options.force, progress=progress)
+    screen.document(target)
+    screen.say(safe_line(f"{target.name} is no longer updated. Nothing was deleted from it."))
+
+
+async def _import(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit | None:
+    with Progress(screen, "import") as progress:
+        done = await import_target(connection, options.place, service_of(options), progress)
+    screen.document(done)
+    screen.say(f"This computer took {show_size(done.size)}. The owner's node sends only what is still missing.")
+    if done.left_out:
+        screen.warn(
+            f"There is no space for {count_of(done.left_out, 'further block')}: see 'capacity' and 'owner_limit'."
+        )
+    return Exit.FEWER_COPIES if done.left_out else None

@@ -1,0 +1,54 @@
+"""Options and messages about targets, which `target`, `backup` and `recover` share."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Collection, Sequence
+from typing import TYPE_CHECKING, cast
+
+from capsa.core.text.quantities import count_of, show_size
+from capsa.faces.cli.output import Screen, safe_line
+
+if TYPE_CHECKING:
+    from capsa.api.targets.addresses import BucketArguments
+    from capsa.api.targets.tasks import AddedTarget, TargetUpdate
+
+
+def add_service(parser: ArgumentParser) -> None:
+    """Add the options that say how a target's bucket is reached."""
+    parser.add_argument("--endpoint", metavar="URL", help="address of the bucket's service (default: Amazon)")
+    parser.add_argument("--region", metavar="NAME", help="region of the bucket, if the service asks for it")
+    parser.add_argument("--credentials", metavar="FILE", help="file with the bucket's access key")
+
+
+def service_of(options: Namespace) -> BucketArguments:
+    names = ("endpoint", "region", "credentials")
+    return cast("BucketArguments", {name: value for name in names if (value := getattr(options, name))})
+
+
+def show_added(added: AddedTarget, screen: Screen) -> None:
+    """Say what a new target means."""
+    target = added.target
+    if added.new:
+        so_far = f" That includes the {show_size(added.size)} that are stored already." if added.size else ""
+        screen.note(
+            safe_line(f"All files of this computer go to the target {target.name} from now on, encrypted.{so_far}")
+        )
+        screen.document({"target": target})
+    if target.same_disk and target.present:
+        screen.warn(f"{target.name} is on the same disk as your files, so it does not protect them if that disk fails.")
+
+
+def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], screen: Screen) -> None:
+    """Say what became of each target. It is no fault that one is absent, unless its id is among the `wanted` ones."""
+    for one in updates:
+        if one.state == "current":
+            facts = [f"{show_size(one.copied)} written"]
+            facts += [f"{count_of(one.repaired, 'damaged block')} replaced"] * bool(one.repaired)
+            facts += [f"{show_size(one.freed)} freed"] * bool(one.freed)
+            unplug = " It can be unplugged." if one.is_disk and not one.same_disk else ""
+            screen.say(safe_line(f"{one.name} has everything: {', '.join(facts)}.{unplug}"))
+        elif one.state == "absent" and one.id not in wanted:
+            screen.say(safe_line(f"{one.name} is not plugged in; it is updated when it is back."))
+        else:
+            screen.warn(f"{one.failure} It was not updated. {one.advice}".strip())

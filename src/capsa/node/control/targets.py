@@ -1,0 +1,149 @@
+"""Answer the commands about targets. A task goes on in the node, and its command asks again and again how far it is."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.control import targets as t
+from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
+from capsa.errors import CapsaError, LostConnectionError, ProtocolError, RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.targets.keeper import TargetKeeper
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.registry import TargetRecord
+from capsa.runtime import concurrently
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import create_target, read_descriptor
+from capsa.stores.targets.directory import AbsentError
+
+_ANSWER_SECONDS: Final = 0.25
+"""After which a command is told how far its task is."""
+
+
+class _Job(Struct):
+    session: Session
+    progress: Progress
+    running: asyncio.Task[None] | None = None
+    failure: CapsaError | None = None
+
+
+class TargetHandlers(Component):
+    """Adds and lists targets, and keeps the tasks of commands until these have their outcome."""
+
+    def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
+        super().__init__(context)
+        self._keeper = keeper
+        self._registry = keeper.registry
+        self._jobs: dict[bytes, _Job] = {}
+        self.handlers: Handlers = {t.ListTargets: self._list, t.AddTarget: self._add, t.WorkOnTarget: self._work}
+
+    def closed(self, session: Session) -> None:
+        """End the tasks of a command that has ended: its user may want to unplug the disk."""
+        for ticket, job in list(self._jobs.items()):
+            if job.session is session and job.running is not None:
+                job.running.cancel()
+                del self._jobs[ticket]
+
+    async def _list(self, session: Session, message: t.ListTargets, payload: memoryview) -> Answer:
+        records = list(self._registry.records.values())
+        return t.Targets(
+            tuple(await concurrently(self._keeper.describe(one, look=message.look) for one in records))
+        ), ()
+
+    async def _work(self, session: Session, message: t.WorkOnTarget, payload: memoryview) -> Answer:
+        if (job := self._jobs.get(message.ticket)) is None:
+            job = self._jobs[message.ticket] = _Job(session, Progress())
+            job.running = self._keeper.spawn(self._run(job, message))
+        assert job.running is not None
+        await asyncio.wait([job.running], timeout=_ANSWER_SECONDS)
+        if not job.running.done():
+            return job.progress.report(is_done=False), ()
+        self._jobs.pop(message.ticket, None)
+        if job.running.cancelled():
+            raise LostConnectionError("This node is ending.")
+        if job.failure is not None:
+            raise job.failure
+        return job.progress.report(is_done=True), ()
+
+    async def _run(self, job: _Job, message: t.WorkOnTarget) -> None:
+        try:
+            if message.task is not t.Task.IMPORT:
+                await self._keeper.work(message.task, message.id, job.progress)
+            elif message.address is not None:
+                await self._keeper.seed(message.address, job.progress)
+            else:
+                raise ProtocolError("An import needs an address.")
+        except CapsaError as error:
+            job.failure = error
+
+    # --- adding
+
+    async def _add(self, session: Session, message: t.AddTarget, payload: memoryview) -> Answer:
+        address, places = message.address, self._keeper.places
+        expected = [
+            one
+            for one in self._registry.records.values()
+            if self._keeper.site(one.id).address.location == address.location
+        ]
+        try:
+            descriptor = await read_descriptor(places, address)
+        except AbsentError:
+            if not expected:
+                raise
+            descriptor = None
+        if descriptor is None:
+            is_same_disk = all(one.address.mount == address.mount for one in expected)
+            if expected and not (message.in_its_place and is_same_disk):
+                line = await self._keeper.describe(max(expected, key=lambda one: one.updated))
+                return t.TargetAdded(replace(line, is_present=False), is_new=False, size=0), ()
+            descriptor = await self._create(message)
+        self._check_is_ours(descriptor)
+        if is_new := descriptor.id not in self._registry.records:
+            record = TargetRecord(
+                descriptor.id,
+                self._free_name(message.name or descriptor.name),
+                address,
+                int(self._clock.now()),
+                descriptor.bin_days,
+            )
+            await self._registry.add(record, message.key)
+        await self._registry.change(descriptor.id, address=address, shares_disk=message.shares_disk)
+        site = self._keeper.site(descriptor.id)
+        site.move_to(address)
+        site.is_present = True
+        size = await self._storage.segments.size_of(self._config.owner) if is_new else 0
+        return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()
+
+    async def _create(self, message: t.AddTarget) -> Descriptor:
+        config, address = self._config, message.address
+        last_part = os.fsdecode(address.location.rstrip(b"/").rpartition(b"/")[2]).encode(errors="replace").decode()
+        descriptor = Descriptor(
+            VERSION,
+            self._entropy.take(ID_SIZE).hex(),
+            self._free_name(message.name or last_part or "target"),
+            config.owner.hex(),
+            config.network.hex(),
+            message.bin_days or self._timing.bin_days,
+        )
+        await create_target(Requests(self._keeper.places.open(address), self._clock, self._entropy), descriptor)
+        return await read_descriptor(self._keeper.places, address) or descriptor  # another computer may have been later
+
+    def _check_is_ours(self, descriptor: Descriptor) -> None:
+        if (descriptor.owner, descriptor.network) != (self._config.owner.hex(), self._config.network.hex()):
+            raise RefusedError(
+                "This is somebody else's target, or one of another network, so nothing was written to it.",
+                "Make a folder of your own on that disk. If the target is yours, use 'capsa recover --from'.",
+            )
+
+    def _free_name(self, wanted: str) -> str:
+        """Return a name that no other target has: two disks often have the same label."""
+        taken, wanted = {one.name.casefold() for one in self._registry.records.values()}, wanted[: NAME_SIZE_MAX - 3]
+        names = (wanted if number == 1 else f"{wanted}-{number}" for number in range(1, t.TARGETS_MAX + 2))
+        return next(name for name in names if name.casefold() not in taken)

@@ -1,0 +1,8 @@
+"""The node's work on targets. Begin with `keeper`, which owns all tasks and catches up when a disk is plugged in.
+
+The `registry` has what is known of each target, and a `site` is the way to one. `update` copies to it, `collection`
+deletes from it, and `eviction` frees the home's disk of what it has. `recovery` takes in the owner's data from it, and
+`seeding` another member's.
+
+May use, of the packages beside it: `blocks`, `copies`, `members`, `state`, `store`.
+"""

@@ -1,0 +1,270 @@
+"""Keep this computer's targets up to date, read blocks from them, and run the tasks that commands ask for."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Collection, Coroutine, Set
+from contextlib import suppress
+from typing import Any, Final
+
+from capsa.core.bucket.objects import short_id
+from capsa.core.claims import ClaimPart
+from capsa.core.control.targets import TargetAddress, TargetLine, Task
+from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.core.text.quantities import count_of, join
+from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
+from capsa.node.maintenance import Maintenance
+from capsa.node.peer_stack import PeerStack
+from capsa.node.periodic import PeriodicWorker
+from capsa.node.targets.collection import TargetCollector
+from capsa.node.targets.eviction import LocalCopyEviction
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.recovery import TargetRecovery, marks_of
+from capsa.node.targets.registry import TargetRecord, TargetRegistry
+from capsa.node.targets.seeding import Seeder
+from capsa.node.targets.site import Site
+from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
+from capsa.runtime import TaskOwner, concurrently, loop_time
+from capsa.stores.targets.contents import Places, read_descriptor
+from capsa.stores.targets.directory import AbsentError
+
+LOOK_SECONDS: Final = 15.0
+"""Between looks for disks that were plugged in."""
+_REST_SECONDS: Final = 600.0
+"""Between two updates that no command asked for, while a target stays where it is."""
+_SCRUB_SIZE: Final = 1024**3
+"""The bytes that a running node reads again of a disk, once a day."""
+
+_log = logging.getLogger(__name__)
+
+
+class TargetKeeper(Component, TaskOwner):
+    """All targets of this computer."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        maintenance: Maintenance,
+        places: Places,
+    ) -> None:
+        super().__init__(context)
+        self.registry = registry = TargetRegistry(context)
+        self.places = places
+        self._context = context
+        self._members = peers.members
+        self._inheritance_search = replication.inheritance_search
+        self.recovery = TargetRecovery(context, peers, replication.releases, registry)
+        self._updater = TargetUpdater(context, peers, replication.fetcher, registry, self.recovery)
+        self._collector = TargetCollector(context, peers, registry, self._updater)
+        self._eviction = LocalCopyEviction(context, registry, self._updater)
+        self._seeder = Seeder(context, peers, replication, maintenance)
+        self._sites: dict[str, Site] = {}
+        self._rest_until: dict[str, float] = {}
+        self._catching_up: dict[str, asyncio.Task[None]] = {}
+        self._worker = PeriodicWorker(self._look, pause=LOOK_SECONDS, log=_log, failure="updating targets postponed")
+        self._storage.tier.read = self._read_relied_on
+        replication.fetcher.read_targets = self.read
+        replication.offloader.targets = self
+
+    async def run(self) -> None:
+        """Own all work on targets until cancelled."""
+        await concurrently([super().run(), self._worker.run()])
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Start a task that ends with the node at the latest. It must not raise."""
+        if self._tasks is None:
+            work.close()
+            raise UnreachableError("This node is ending.")
+        return self._tasks.create_task(work)
+
+    def site(self, target: str) -> Site:
+        """Return the way to a target; `NotFoundError` if this computer has no such one."""
+        record = self.registry.get(target)
+        if target not in self._sites:
+            self._sites[target] = Site(self._context, self.places, self.spawn, target, record.address)
+        return self._sites[target]
+
+    # --- how they are
+
+    async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
+        site = self.site(record.id)
+        if look and not site.address.is_bucket:
+            with suppress(CapsaError, TimeoutError):
+                async with asyncio.timeout(self._timing.hedge):
+                    await site.locate()
+        return TargetLine(
+            record.id,
+            record.name,
+            site.address,
+            record.added,
+            record.updated,
+            record.heads,
+            is_current=self._is_current(record),
+            is_present=site.is_present,
+            is_busy=site.turn.locked(),
+            shares_disk=record.shares_disk,
+            size=record.size,
+            only_there=sum((await self._eviction.find_only_on(record.id)).values()) if look else 0,
+            bin_days=record.bin_days,
+            failure=record.failure,
+        )
+
+    def _is_current(self, record: TargetRecord) -> bool:
+        return record.updated > 0 and not record.failure and record.heads == marks_of(self._updater.heads())
+
+    # --- tasks
+
+    async def work(self, task: Task, target: str, progress: Progress) -> None:
+        """Carry out a task on one of this computer's targets. An error names the target."""
+        site, name = self.site(target), self.registry.get(target).name
+        try:
+            async with site.turn:
+                if task in (Task.REMOVE, Task.ABANDON):
+                    await self._remove(site, progress, fetch_back=task is Task.REMOVE)
+                elif task is Task.RECOVER:
+                    await site.locate()
+                    await self.recovery.recover(site, progress)
+                    self._inheritance_search.wake()
+                else:
+                    await self._update(site, task, progress)
+        except CapsaError as error:
+            raise _naming(error, name) from None
+
+    async def _update(self, site: Site, task: Task, progress: Progress) -> None:
+        name = self.registry.get(site.id).name
+        try:
+            descriptor = await site.locate()
+            await self.registry.change(site.id, address=site.address, bin_days=descriptor.bin_days)
+            try:
+                await self._updater.update(site, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK)
+            except NoSpaceError:
+                if task is not Task.COLLECT or progress.was_ahead:
+                    raise
+                # A full target gets no releases, but what is in its bin may go.
+                await self._collector.collect(site, descriptor.bin_days, progress)
+                await self._updater.update(site, progress, upkeep=True)
+            await self._eviction.catch_up(site)
+            if task is Task.COLLECT:
+                await self._collector.collect(site, descriptor.bin_days, progress)
+        except AbsentError:
+            site.is_present = False
+            raise
+        except CapsaError as error:
+            await self._note_failure(site.id, _naming(error, name).message)
+            raise
+        finally:
+            self._rest_until[site.id] = loop_time() + _REST_SECONDS
+        progress.is_collection_due = self._collector.is_due(site, progress)
+        if progress.lacking:
+            blocks = count_of(len(progress.lacking), "block")
+            await self._note_failure(site.id, f"{name} lacks {blocks} that no computer or target within reach has.")
+
+    async def _note_failure(self, target: str, failure: str) -> None:
+        with suppress(DiskError, NoSpaceError):
+            await self.registry.change(target, failure=failure[:512])
+
+    async def _remove(self, site: Site, progress: Progress, *, fetch_back: bool) -> None:
+        if fetch_back:
+            await self._eviction.fetch_back(site, progress)
+        await self._eviction.give_up(site.id)
+        await self.registry.remove(site.id)
+        await site.forget()
+        del self._sites[site.id]
+
+    async def seed(self, address: TargetAddress, progress: Progress) -> None:
+        """Import another member's target."""
+        if (descriptor := await read_descriptor(self.places, address)) is None:
+            raise NotFoundError(
+                "There is no target at this place.", "Give the folder that has the folder capsa-target."
+            )
+        if descriptor.id in self.registry.records:
+            raise NotFoundError(
+                "This is a target of this computer.", "Import it on the computer of a member who is to hold copies."
+            )
+        site = Site(self._context, self.places, self.spawn, descriptor.id, address)
+        await self._seeder.seed(site, descriptor, progress)
+
+    # --- catching up
+
+    async def _look(self) -> None:
+        for record in list(self.registry.records.values()):
+            site, running = self.site(record.id), self._catching_up.get(record.id)
+            if (
+                self._config.serving
+                and not self._config.read_only
+                and not site.turn.locked()
+                and (running is None or running.done())
+            ):
+                self._catching_up[record.id] = self.spawn(self._catch_up(site))
+            if not site.turn.locked():
+                await site.close_idle()
+
+    async def _catch_up(self, site: Site) -> None:
+        """Update a target that is behind: at once if its disk was just plugged in, else after a rest."""
+        with suppress(CapsaError):  # the status shows it
+            record, was_present = self.registry.get(site.id), site.is_present
+            is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
+            if not site.address.is_bucket:
+                await site.locate()
+            is_rested = loop_time() >= self._rest_until.get(site.id, -math.inf) or site.is_present > was_present
+            if not is_rested or (self._is_current(record) and not is_daily):
+                return
+            await self.work(Task.UPDATE, site.id, Progress())
+            if not site.address.is_bucket and self._is_current(self.registry.get(site.id)):
+                if is_daily:
+                    await self._scrub(site)
+                _log.info("the target %s is up to date, and can be unplugged", record.name)
+
+    async def _scrub(self, site: Site) -> None:
+        async with site.turn, self._updater.writing(site) as (store, _, _):
+            position = await self._updater.scrub(store, self.registry.get(site.id).scrubbed, _SCRUB_SIZE)
+            await self.registry.change(site.id, scrubbed=position)
+            is_damaged = bool(await store.damaged())
+        if is_damaged:
+            await self.work(Task.UPDATE, site.id, Progress())
+
+    # --- for the home's store
+
+    @property
+    def replace_holders(self) -> bool:
+        """Whether a backup without a local copy relies on targets: there are some, and no other node."""
+        return bool(self.registry.records) and not self._members.others()
+
+    async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
+        """As `LocalCopyEviction.evict`."""
+        return await self._eviction.evict([self.site(target) for target in self.registry.records], part, claims)
+
+    async def read(self, block: BlockId) -> Buffer | None:
+        """Return a block from any target that is there, or None."""
+        with suppress(DiskError, NotFoundError):
+            return await self._read_relied_on(block, ())
+        return None
+
+    async def _read_relied_on(self, block: BlockId, having: Collection[str]) -> Buffer:
+        """Return a block from any target. Raises `DiskError` if one of those `having` it cannot be read now."""
+        records = sorted(self.registry.records.values(), key=lambda one: (one.id not in having, one.address.is_bucket))
+        unread = list[CapsaError]()
+        for record in records:
+            try:
+                if (data := await self.site(record.id).read(block, short_id(self._config.node))) is not None:
+                    return data
+            except CapsaError as error:
+                unread += [_naming(error, record.name)] * (record.id in having)
+        if unread:
+            names = join([record.name for record in records if record.id in having])
+            raise DiskError(f"A block that is needed is only on {names}. {unread[0].message}", unread[0].hint)
+        raise NotFoundError("No target has a block that is needed.")
+
+
+def _naming(error: CapsaError, name: str) -> CapsaError:
+    """Return an error of a target's store with the target's name as its subject."""
+    message = error.message
+    for subject in ("The target", "The bucket"):
+        message = message.replace(subject, name, 1) if message.startswith(subject) else message
+    return type(error)(message, error.hint) if message != error.message else error

@@ -1,0 +1,26 @@
+"""Count what a task on a target has done so far."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from capsa.core.control.targets import TargetWork
+from capsa.core.ids import BlockId
+
+
+class Progress(Struct):
+    """The fields of `TargetWork`, while they change."""
+
+    copied: int = 0
+    lacking: set[BlockId] = set()
+    repaired: int = 0
+    freed: int = 0
+    is_collection_due: bool = False
+    as_of: int = 0
+    was_ahead: bool = False
+    """Whether the target had a state that this computer did not know."""
+
+    def report(self, *, is_done: bool) -> TargetWork:
+        return TargetWork(
+            is_done, self.copied, len(self.lacking), self.repaired, self.freed, self.is_collection_due, self.as_of
+        )

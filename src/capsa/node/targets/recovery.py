@@ -1,0 +1,152 @@
+"""Take in what another computer of the owner, or an earlier life of this one, has written to a target.
+
+Statements, heads, claims and releases only add to what is known, as those from a member do. So an old disk can undo
+nothing that is newer. Large blocks stay on the target (`capsa.stores.targets.tier`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+
+from capsa.core.batches import batched
+from capsa.core.catalog.heads import Head
+from capsa.core.claims import ClaimPart, ReleaseNote, is_page_claim
+from capsa.core.control.targets import DeviceMark
+from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Sync
+from capsa.core.targets.layout import StateName
+from capsa.core.targets.state import TargetState
+from capsa.errors import IntegrityError, NotFoundError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.releases import PendingReleases
+from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.registry import TargetRegistry
+from capsa.node.targets.site import Site
+from capsa.stores.segments import SegmentStore
+from capsa.stores.targets.contents import list_states, read_newest_state, read_state
+
+
+async def live_blocks(store: SegmentStore, part: ClaimPart, now: float) -> dict[BlockId, ClaimId]:
+    """Return the blocks of a part that are still needed, by the releases in a store, each with one of its claims."""
+    released = set(await store.released_in(part.digest))
+    items = (item for item in part.items if item.claim not in released or item.retain_until > now)
+    return {block: item.claim for item in items for block in item.ids}
+
+
+def marks_of(heads: Sequence[Head]) -> tuple[DeviceMark, ...]:
+    """Return by what a catalog is recognised in a `TargetRecord`."""
+    return tuple(DeviceMark(head.device, head.sequence) for head in heads[:LIST_MAX])
+
+
+async def read_blocks(store: SegmentStore, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
+    """Return those of some blocks that a store has intact; together they fit into a message."""
+    found = await store.get_several(blocks, PAYLOAD_SIZE_MAX)
+    for block in blocks:
+        with suppress(IntegrityError, NotFoundError):
+            found[block] = found[block] if block in found else await store.get(block)
+    return {block: data for block, data in found.items() if block_id(data) == block}
+
+
+class TargetRecovery(Component):
+    """Reads other stores into this home."""
+
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, releases: PendingReleases, registry: TargetRegistry
+    ) -> None:
+        super().__init__(context)
+        self._segments = self._storage.segments
+        self._members = peers.members
+        self._secrets = peers.secrets
+        self._releases = releases
+        self._registry = registry
+
+    async def recover(self, site: Site, progress: Progress) -> None:
+        """Take in the stores of all computers on a target. Nothing is written there."""
+        heads = list[Head]()
+        for prefix, states in (await list_states(site.requests)).items():
+            async with site.using(prefix) as store:
+                await store.compare()
+                heads += await self.take_in(site, store, states, progress)
+        progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
+        if not progress.lacking and not self._registry.get(site.id).updated:
+            await self._registry.change(site.id, updated=progress.as_of, heads=marks_of(heads))
+
+    async def take_in(
+        self, site: Site, store: SegmentStore, states: Sequence[StateName], progress: Progress
+    ) -> list[Head]:
+        """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
+        if (newest := await read_newest_state(site.requests, states, self._registry.key)) is None:
+            return []
+        name, state = newest
+        await self._take_releases(state.releases)
+        await self.take_claims(store, state.parts, progress, target=site.id)
+        await self._take_old_heads(site, [one for one in states if one <= name])
+        await self.learn(state)
+        progress.as_of = max(progress.as_of, name.time)
+        return [Head.parse(signed, self._config.network) for signed in state.heads]
+
+    async def _take_releases(self, releases: Sequence[bytes]) -> None:
+        for signed in releases:
+            await self._storage.store.release(note := ReleaseNote.parse(signed, self._config.network))
+            await self._releases.ended(note)
+
+    async def learn(self, state: TargetState) -> None:
+        """Take in the members, the secrets and the heads of a state."""
+        await self._members.absorb(Sync(statements=state.statements, records=state.records, heads=state.heads))
+        await self._secrets.keep(state.secrets)
+
+    async def _take_old_heads(self, site: Site, states: Sequence[StateName]) -> None:
+        """Note when each head was on the target, for `bin restore --at`. A computer with its own record needs none."""
+        old_heads = self._state.old_heads
+        for name in states:
+            if state := await read_state(site.requests, name, self._registry.key):
+                heads = [Head.parse(signed, self._config.network) for signed in state.heads]
+                heads = [head for head in heads if head.sequence > self._members.floor(head.device)]
+                await self._on_disk(self._state.database.write, partial(old_heads.add, heads, name.time))
+
+    async def take_claims(
+        self, store: SegmentStore, digests: Sequence[bytes], progress: Progress, *, target: str | None
+    ) -> None:
+        """Take in claim parts with their releases. Without a `target` that keeps them, copy all blocks, too."""
+        owner = self._config.owner
+        for digest in digests:
+            try:
+                part = self._storage.parse_part(await store.part(digest))
+            except (IntegrityError, NotFoundError):
+                continue
+            if released := await store.released_in(digest):
+                await self._take_releases(await store.releases(owner, released, LIST_MAX))
+            ended = await self._segments.released(owner, [item.claim for item in part.items if not item.retain_until])
+            live = await live_blocks(store, part, self._clock.now())
+            blocks = {block: item.claim for block, _, item in part.blocks if block in live and item.claim not in ended}
+            if blocks:
+                await self._take_blocks(store, part, blocks, progress, target)
+                await self._storage.store.claim(part)
+                progress.lacking.update(await self._storage.store.missing(list(blocks)))
+
+    async def _take_blocks(
+        self,
+        store: SegmentStore,
+        part: ClaimPart,
+        blocks: Mapping[BlockId, ClaimId],
+        progress: Progress,
+        target: str | None,
+    ) -> None:
+        """Copy the pages, so that files can be listed and backed up while the target is absent."""
+        wanted = await self._segments.missing(list(blocks))
+        absent = set(await store.missing(wanted))
+        wanted = [block for block in wanted if block not in absent]
+        large = {
+            block: part.sizes[block]
+            for block in wanted
+            if target and part.sizes[block] > self._config.page_size and not is_page_claim(blocks[block])
+        }
+        await self._storage.tier.places.add(target or "", large)
+        small = (block for block in wanted if block not in large)
+        for batch in batched(small, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=part.sizes.__getitem__):
+            if found := await read_blocks(store, batch):
+                await self._storage.store.put(blocks[batch[0]], list(found.items()))
+                progress.copied += sum(map(len, found.values()))

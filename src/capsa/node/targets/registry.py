@@ -1,0 +1,84 @@
+"""Remember in `state.db` which targets this computer uses, and how far each one is."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.control.targets import TARGETS_MAX, DeviceMark, TargetAddress
+from capsa.errors import NotFoundError, RefusedError
+from capsa.node.context import Component, NodeContext
+
+_TARGETS: Final = "targets"
+_TARGETS_SIZE_MAX: Final = 4 * 1024 * 1024
+
+
+class TargetRecord(Struct, frozen=True, array_like=True):
+    """One target. The fields that `TargetLine` has, too, mean the same."""
+
+    id: str
+    name: str
+    address: TargetAddress
+    added: int
+    bin_days: int
+    shares_disk: bool = False
+    updated: int = 0
+    heads: tuple[DeviceMark, ...] = ()
+    size: int = 0
+    failure: str = ""
+    state: str = ""
+    """The name of the last state that this computer wrote or took in."""
+    state_digest: bytes = b""
+    upkeep: int = 0
+    """When releases were last passed on to it, as a Unix time."""
+    last_collection: int = 0
+    scrubbed: int = 0
+    """The position at which reading its objects again goes on."""
+
+
+class _Stored(Struct, frozen=True, array_like=True):
+    key: bytes
+    records: tuple[TargetRecord, ...]
+
+
+class TargetRegistry(Component):
+    """The targets of this computer. Each change is durable before it shows."""
+
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self.records: dict[str, TargetRecord] = {}
+        self.key = b""
+        """The owner's `state_key`; empty before the first target."""
+        self._saving = asyncio.Lock()
+
+    async def open(self) -> None:
+        if stored := await self._load_value(_TARGETS, _Stored, size_max=_TARGETS_SIZE_MAX):
+            self.key, self.records = stored.key, {record.id: record for record in stored.records}
+
+    def get(self, target: str) -> TargetRecord:
+        if target not in self.records:
+            raise NotFoundError("This computer has no such target.", "'capsa target list' shows them.")
+        return self.records[target]
+
+    async def add(self, record: TargetRecord, key: bytes) -> None:
+        async with self._saving:
+            if len(self.records) >= TARGETS_MAX:
+                raise RefusedError(f"A computer can have {TARGETS_MAX} targets.", "Remove one first.")
+            await self._save({record.id: record} | self.records, key)
+
+    async def change(self, target: str, **fields: Any) -> None:
+        async with self._saving:
+            if (changed := replace(self.get(target), **fields)) != self.records[target]:
+                await self._save(self.records | {target: changed}, self.key)
+
+    async def remove(self, target: str) -> None:
+        async with self._saving:
+            await self._save({name: one for name, one in self.records.items() if name != target}, self.key)
+
+    async def _save(self, records: dict[str, TargetRecord], key: bytes) -> None:
+        ordered = sorted(records.values(), key=lambda record: (record.added, record.name))
+        await self._save_value(_TARGETS, _Stored(key, tuple(ordered)))
+        self.key, self.records = key, {record.id: record for record in ordered}

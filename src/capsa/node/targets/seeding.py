@@ -1,0 +1,94 @@
+"""Take the blocks that this node should hold from another member's target, which was carried here.
+
+That needs no key of the owner. As over the network, each claim is checked by its signature, each block by its id, and
+the owner's limit applies. When the owner's node later asks for a receipt, it sends only the blocks that are missing.
+"""
+
+from __future__ import annotations
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.ids import OwnerId
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
+from capsa.core.targets.layout import Descriptor
+from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, RefusedError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
+from capsa.node.maintenance import Maintenance
+from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.recovery import live_blocks, read_blocks
+from capsa.node.targets.site import Site
+from capsa.stores.targets.contents import list_states
+from capsa.stores.targets.store import TargetStore
+
+
+class Seeder(Component):
+    """Imports targets of other members."""
+
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
+    ) -> None:
+        super().__init__(context)
+        self._members = peers.members
+        self._rebalancer = replication.rebalancer
+        self._releases = replication.releases
+        self._refiller = maintenance.refiller
+        self._limits = maintenance.limits
+
+    async def seed(self, site: Site, descriptor: Descriptor, progress: Progress) -> None:
+        """Import a target; nothing is written there. `progress` counts the blocks for which there is no room."""
+        owner = self._check(descriptor)
+        try:
+            for prefix in await list_states(site.requests):
+                async with site.using(prefix) as store:
+                    for digest in await store.parts(owner):
+                        await self._take(store, digest, owner, progress)
+        finally:
+            await site.forget()
+
+    def _check(self, descriptor: Descriptor) -> OwnerId:
+        owner = OwnerId(bytes.fromhex(descriptor.owner))
+        if descriptor.network != self._config.network.hex() or not self._members.roster.is_member(owner):
+            raise RefusedError("This target belongs to nobody in your network.", "Join its owner's network first.")
+        if not self._config.serving or not self._storage.capacity:
+            raise RefusedError(
+                "This computer stores nothing for others now.", "Start its node: 'capsa up --capacity SIZE'."
+            )
+        self._rebalancer.check_welcome(owner)
+        return owner
+
+    async def _take(self, store: TargetStore, digest: bytes, owner: OwnerId, progress: Progress) -> None:
+        try:
+            part = self._storage.parse_part(await store.part(digest))
+        except (IntegrityError, NotFoundError):  # the owner's node sends what is missing
+            return
+        if part.owner != owner:
+            return
+        await self._releases.learn_all(part)  # the disk may be old
+        live, ours = await live_blocks(store, part, self._clock.now()), dict(await self._refiller.wanted(part))
+        ended = await self._storage.segments.released(
+            owner, [item.claim for item in part.items if not item.retain_until]
+        )
+        live = {block: item.claim for block, _, item in part.blocks if block in live and item.claim not in ended}
+        if not (wanted := [block for block in ours if block in live]):
+            return
+        missing = await self._storage.store.missing(wanted)
+        try:
+            async with self._limits.fetching(owner, sum(part.sizes[block] for block in missing)) as has_room:
+                if not has_room:
+                    progress.lacking.update(missing)
+                    return
+                for batch in batched(missing, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=part.sizes.__getitem__):
+                    if found := await read_blocks(store, batch):
+                        await self._storage.guests.put(live[batch[0]], list(found.items()))
+                        progress.copied += sum(map(len, found.values()))
+                await self._storage.guests.claim(part)
+                await self._take_releases(store, part)
+        except NoSpaceError:
+            progress.lacking.update(await self._storage.store.missing(missing))
+
+    async def _take_releases(self, store: TargetStore, part: ClaimPart) -> None:
+        if released := await store.released_in(part.digest):
+            for signed in await store.releases(part.owner, released, LIST_MAX):
+                await self._storage.store.release(ReleaseNote.parse(signed, self._config.network))

@@ -1,0 +1,212 @@
+"""The way to one target: find where it is now, and open the stores of its computers for as long as they are used."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Any, Final
+
+from msgspec import Struct
+
+from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE
+from capsa.core.control.targets import TargetAddress
+from capsa.core.ids import BlockId, Buffer, NodeId, block_id
+from capsa.core.targets.layout import FOLDER, Descriptor
+from capsa.errors import CapsaError, NotFoundError
+from capsa.node.context import Component, NodeContext
+from capsa.runtime import concurrently, loop_time
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import Places, Subfolder, list_states, read_descriptor
+from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
+
+Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+
+_LOOK_AGAIN_SECONDS: Final = 2.0
+"""For how long readers believe that a target is absent: each block of a restore would look for it."""
+_log = logging.getLogger(__name__)
+
+
+class _OpenStore(Struct):
+    store: TargetStore
+    running: asyncio.Task[None]
+    users: int = 0
+    is_used: bool = True
+    """Whether it was used since the last `close_idle`."""
+    is_stale: bool = False
+    """Whether it has failed, or the target has moved. Then it is opened again for its next user."""
+
+
+class Site(Component):
+    """One target. `spawn` starts a task that ends with the node at the latest."""
+
+    def __init__(self, context: NodeContext, places: Places, spawn: Spawn, target: str, address: TargetAddress) -> None:
+        super().__init__(context)
+        self.id = target
+        self.address = address
+        """Where it was seen last."""
+        self.is_present = False
+        self.turn = asyncio.Lock()
+        """Held by each task that writes to it."""
+        self._places = places
+        self._spawn = spawn
+        self._open: dict[str, _OpenStore] = {}
+        self._opening = asyncio.Lock()
+        self._unused = asyncio.Event()
+        self._looked_at = -math.inf
+        self._prefixes: Sequence[str] | None = None
+
+    @property
+    def requests(self) -> Requests:
+        """Return the way to its states and stores."""
+        return Requests(self._places.open(self.address, f"{FOLDER}/{self.id}"), self._clock, self._entropy)
+
+    async def locate(self) -> Descriptor:
+        """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read."""
+        failure: CapsaError = AbsentError()
+        found = None
+        try:
+            found = await read_descriptor(self._places, self.address)
+        except CapsaError as error:
+            failure = error
+        if found is None or found.id != self.id:
+            others = await self._places.elsewhere(self.address)
+            for address, found in zip(others, await concurrently(map(self._glance, others)), strict=True):
+                if found is not None and found.id == self.id:
+                    self.move_to(address)
+                    break
+        self._looked_at, self._prefixes = loop_time(), None
+        self.is_present = found is not None and found.id == self.id
+        if found is None or not self.is_present:
+            raise failure
+        return found
+
+    async def _glance(self, address: TargetAddress) -> Descriptor | None:
+        with suppress(CapsaError):
+            return await read_descriptor(self._places, address)
+        return None
+
+    def move_to(self, address: TargetAddress) -> None:
+        """Use another address from now on."""
+        if address != self.address:
+            self.address = address
+            for one in self._open.values():
+                one.is_stale = True
+
+    # --- its stores
+
+    @asynccontextmanager
+    async def using(self, prefix: str, predecessors: Collection[NodeId] | None = None) -> AsyncIterator[TargetStore]:
+        """Yield the store below a prefix. It can be written only if this computer's `predecessors` are given."""
+        async with self._opening:
+            one = self._open.get(prefix)
+            if one and (one.is_stale or (predecessors is not None and one.store.is_read_only)):
+                await self._close(prefix)
+            one = self._open.get(prefix) or await self._open_store(prefix, predecessors)
+            one.users, one.is_used = one.users + 1, True
+        try:
+            yield one.store
+        except CapsaError as error:
+            one.is_stale |= not isinstance(error, NotFoundError)
+            raise
+        finally:
+            one.users -= 1
+            self._unused.set()
+
+    async def _open_store(self, prefix: str, predecessors: Collection[NodeId] | None) -> _OpenStore:
+        config, disk = self._config, self._disk_of(prefix)
+        bucket = Subfolder(self._places.open(self.address, f"{FOLDER}/{self.id}"), prefix)
+        bucket.location = self.id  # its index holds wherever it is mounted
+        if not await Requests(bucket, self._clock, self._entropy).page(OBJECTS):
+            await self._on_disk(remove_local_files, disk)  # unlike an empty bucket, this cannot be a wrong address
+        store = TargetStore(
+            disk,
+            bucket,
+            owner=config.owner,
+            node=config.node,
+            predecessors=predecessors,
+            workers=self._workers,
+            clock=self._clock,
+            entropy=self._entropy,
+            segment_size=min(SEGMENT_SIZE, config.segment_size),
+        )
+        try:
+            await store.open()
+        except BaseException:
+            await store.close()
+            raise
+        one = self._open[prefix] = _OpenStore(store, self._spawn(self._serve(store)))
+        try:
+            await store.compare()
+        except BaseException:
+            one.is_stale = True
+            raise
+        return one
+
+    async def _serve(self, store: TargetStore) -> None:
+        try:
+            await store.run()
+        except CapsaError as error:
+            _log.warning("the store on a target has stopped: %s", error.message)
+        finally:
+            await store.close()
+
+    async def _close(self, prefix: str) -> None:
+        one = self._open[prefix]
+        while one.users:
+            self._unused.clear()
+            await self._unused.wait()
+        one.is_stale = True
+        one.running.cancel()
+        await asyncio.wait([one.running])
+        await one.store.close()  # a task that is cancelled before its first step does not
+        del self._open[prefix]
+
+    async def close_idle(self) -> None:
+        """Close the stores that nobody has used since the last call."""
+        async with self._opening:
+            for prefix, one in list(self._open.items()):
+                if not one.users and (one.is_stale or not one.is_used):
+                    await self._close(prefix)
+                one.is_used = False
+
+    async def forget(self, prefixes: Collection[str] | None = None) -> None:
+        """Close some stores, by default all, and delete what this computer keeps of them."""
+        async with self._opening:
+            known = await self._on_disk(self._storage.disk.names, f"targets/{self.id}")
+            for prefix in known if prefixes is None else prefixes:
+                if prefix in self._open:
+                    await self._close(prefix)
+                await self._on_disk(remove_local_files, self._disk_of(prefix))
+            self._prefixes = None
+
+    def _disk_of(self, prefix: str) -> DiskFolder:
+        return DiskFolder(self._storage.disk, f"targets/{self.id}/{prefix}")
+
+    # --- reading
+
+    async def read(self, block: BlockId, own_prefix: str) -> Buffer | None:
+        """Return a block from the store of any computer; None if none has it intact. Raises `BucketError`."""
+        if not self.is_present:
+            if loop_time() < self._looked_at + _LOOK_AGAIN_SECONDS:
+                raise AbsentError
+            await self.locate()
+        try:
+            return await self._search(block, own_prefix)
+        except AbsentError:
+            await self.locate()
+            return await self._search(block, own_prefix)
+
+    async def _search(self, block: BlockId, own_prefix: str) -> Buffer | None:
+        if (prefixes := self._prefixes) is None:
+            prefixes = self._prefixes = list(await list_states(self.requests))
+        for prefix in dict.fromkeys((own_prefix, *prefixes)):
+            with suppress(NotFoundError):
+                async with self.using(prefix) as store:
+                    if block_id(data := await store.get(block)) == block:
+                        return data
+                    await store.quarantine([block])  # the next update writes it again
+        return None

@@ -1,0 +1,294 @@
+"""Update a target: copy the claim parts and blocks that it lacks, write a state, and only then pass on releases.
+
+In this order, the newest state always names data that is on the target and claimed there, whenever the disk is pulled.
+A release reaches the target only once it has all that replaces the released data, so it never loses a copy by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.batches import batched
+from capsa.core.bucket.objects import short_id
+from capsa.core.catalog.heads import Head
+from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
+from capsa.core.signatures import encode_signed
+from capsa.core.targets.layout import StateName
+from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
+from capsa.errors import BusyError, CapsaError
+from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
+from capsa.node.context import Component, NodeContext
+from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.recovery import TargetRecovery, live_blocks, marks_of
+from capsa.node.targets.registry import TargetRegistry
+from capsa.node.targets.site import Site
+from capsa.runtime import in_parallel
+from capsa.stores.targets.contents import list_states, read_state
+from capsa.stores.targets.store import TargetStore
+
+UPKEEP_SECONDS: Final = 20 * 3600
+"""Between two comparisons of all claims, for releases. A nightly backup does one, also if it begins a little early."""
+_HELD_PARTS_MAX: Final = 64
+"""The claim parts that are in memory at once, for the last round of an update."""
+_ROUNDS_MAX: Final = 50
+_BATCHES_AT_ONCE: Final = 2
+_UPLOAD_RATE_MIN: Final = 50_000
+_SCRUB_SIZE: Final = 64 * 1024 * 1024
+
+
+class _Due(Struct, frozen=True):
+    """A claim part, and those of its blocks that are still needed."""
+
+    part: ClaimPart
+    blocks: Mapping[BlockId, ClaimId]
+    releases: Sequence[bytes]
+    """The signed releases that make its other blocks unneeded."""
+
+
+class _Copy(Struct):
+    """The claim parts on a target so far, and the releases that go with them, as in `TargetState`."""
+
+    whole: set[bytes] = set()
+    incomplete: set[bytes] = set()
+    releases: set[bytes] = set()
+
+
+class TargetUpdater(Component):
+    """Writes this computer's store on targets. Its callers hold a site's `turn`."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        fetcher: Fetcher,
+        registry: TargetRegistry,
+        recovery: TargetRecovery,
+    ) -> None:
+        super().__init__(context)
+        self._segments = self._storage.segments
+        self._members = peers.members
+        self._secrets = peers.secrets
+        self._links = peers.links
+        self._fetcher = fetcher
+        self._registry = registry
+        self._recovery = recovery
+        self._foreign: dict[bytes, int] = {}
+        """The parts of the owner's other computers, and by which statements: a revocation makes them this one's."""
+
+    def heads(self) -> list[Head]:
+        """Return the heads of this computer's catalog: its own, and those of the revoked computers."""
+        own = self._members.chain.own
+        devices = {self._config.node, own.device, *own.ended, *self._members.revoked()}
+        return [head for head in self._members.own_heads() if head.device in devices]
+
+    def prefix_among(self, prefixes: Collection[str]) -> str:
+        """Return the prefix to write to: that of a computer that this one replaces, so that nothing is copied again."""
+        replaced = {short_id(node) for node in self._members.roster.predecessors(self._config.node)}
+        return min(replaced.intersection(prefixes), default=short_id(self._config.node))
+
+    @asynccontextmanager
+    async def writing(
+        self, site: Site, *, compare: bool = True
+    ) -> AsyncIterator[tuple[TargetStore, str, list[StateName]]]:
+        """Yield this computer's store on a target, with its prefix and its states. It can `compare` its index first."""
+        states = await list_states(site.requests)
+        prefix = self.prefix_among(states)
+        async with site.using(prefix, self._members.roster.predecessors(self._config.node)) as store:
+            if compare:
+                await store.compare()
+            yield store, prefix, states.get(prefix, [])
+
+    async def update(self, site: Site, progress: Progress, *, upkeep: bool = False, check: bool = False) -> None:
+        """Bring a target up to date, as far as the blocks can be found; `progress` says how many cannot.
+
+        With `upkeep`, releases are passed on even if that is not due. With `check`, all its objects are read first.
+        """
+        record, now = self._registry.get(site.id), int(self._clock.now())
+        upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
+        async with self.writing(site) as (store, prefix, states):
+            newest = await read_state(site.requests, states[-1], self._registry.key) if states else None
+            is_known = newest is not None and (str(states[-1]), newest.digest) == (record.state, record.state_digest)
+            if states and not is_known:  # it may be newer than this computer, as after a disk image was put back
+                await self._recovery.take_in(site, store, states, Progress())
+                progress.was_ahead = True
+            if check:
+                await self.scrub(store, 0, None)
+            copy = await self._begin(store, newest, is_trusted=is_known and not check)
+            releases = await self._find_releases(store) if upkeep else []
+            await self._repair(site, store, progress)
+            heads = await self._copy_all(site, store, copy, progress)
+            await store.flush()
+            state = self._state_with(heads, copy)
+            if newest is not None and newest.digest == state.digest:
+                name = states[-1]
+            else:
+                name = StateName(prefix, states[-1].number + 1 if states else 1, now)
+                await self._write_state(site, store, state, name)
+            await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
+            if not progress.lacking:
+                await self._registry.change(site.id, updated=now, heads=marks_of(heads), failure="")
+                await self._release(store, [*state.releases, *releases])
+                await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
+
+    # --- copying
+
+    async def _begin(self, store: TargetStore, last: TargetState | None, *, is_trusted: bool) -> _Copy:
+        """Return what a store has by its `last` state. Unless that `is_trusted`, all blocks are looked for."""
+        copy, owner = _Copy(), self._config.owner
+        if last is not None and is_trusted:
+            copy.whole = set(last.parts).difference(last.incomplete).intersection(await store.parts(owner))
+            for signed in last.releases:
+                claims = ReleaseNote.parse(signed, self._config.network).claims
+                if len(await store.released(owner, claims)) < len(set(claims)):
+                    copy.releases.add(signed)
+        return copy
+
+    async def _copy_all(self, site: Site, store: TargetStore, copy: _Copy, progress: Progress) -> list[Head]:
+        """Copy all parts that a store lacks; return the heads whose claims it then has.
+
+        Commands go on meanwhile, and may release what older heads need. So the heads must stay while the last parts
+        are read.
+        """
+        tried = set(copy.whole)
+        for _ in range(_ROUNDS_MAX):
+            heads = self.heads()
+            parts = await self._storage.store.parts(self._config.owner)
+            new = [one for one in parts if one not in tried and self._foreign.get(one) != self._members.changes]
+            is_last = len(new) <= _HELD_PARTS_MAX and heads == self.heads()
+            for digests in batched(new, _HELD_PARTS_MAX if is_last else 1):
+                due = [one for digest in digests if (one := await self._read_part(digest))]
+                is_last &= heads == self.heads()
+                for one in due:
+                    is_whole = await self.copy_part(site, store, one.part, one.blocks, progress)
+                    (copy.whole if is_whole else copy.incomplete).add(one.part.digest)
+                    copy.releases.update(one.releases)
+            tried.update(new)
+            if is_last:
+                return heads
+        raise BusyError("Your files changed faster than they could be copied.", "Try again when less is stored.")
+
+    async def _read_part(self, digest: bytes) -> _Due | None:
+        if (part := await self._storage.readable_part(digest)) is None:
+            return None
+        if not self._members.is_own(part):
+            self._foreign[digest] = self._members.changes
+            return None
+        blocks, released = (
+            await live_blocks(self._segments, part, self._clock.now()),
+            await self._segments.released_in(digest),
+        )
+        is_partial = len(blocks) < len(part.sizes)
+        return _Due(part, blocks, await self._segments.releases(part.owner, released, LIST_MAX) if is_partial else ())
+
+    async def copy_part(
+        self, site: Site, store: TargetStore, part: ClaimPart, blocks: Mapping[BlockId, ClaimId], progress: Progress
+    ) -> bool:
+        """Store these blocks of a part, then the part; return whether all were found."""
+        wanted = {block: blocks[block] for block in await store.missing(list(blocks))}
+        lacking = await self._copy_blocks(store, wanted, part.sizes, progress)
+        await store.claim(part)
+        await self._note_lacking(site, lacking, progress)
+        return not lacking
+
+    async def _repair(self, site: Site, store: TargetStore, progress: Progress) -> None:
+        """Write those of the damaged and deleted blocks again that are still needed."""
+        for damaged in batched(await store.damaged(), LIST_MAX):
+            needed = {block for block, _ in await self._segments.covering(damaged, self._config.owner)}
+            needed.update(await self._segments.retained(damaged))
+            lacking = await self._copy_blocks(store, dict.fromkeys(sorted(needed), NO_CLAIM), {}, progress)
+            progress.repaired += len(needed) - len(lacking)
+            await self._note_lacking(site, lacking, progress)
+
+    async def _copy_blocks(
+        self, store: TargetStore, blocks: Mapping[BlockId, ClaimId], sizes: Mapping[BlockId, int], progress: Progress
+    ) -> list[BlockId]:
+        """Copy blocks from wherever they can be found; return the others."""
+        lacking = list[BlockId]()
+
+        async def copy(batch: Sequence[BlockId]) -> None:
+            found = await self._fetcher.fetch_several(batch)
+            for block in batch:
+                if block not in found and (data := await self._fetch(block)) is not None:
+                    found[block] = data
+            lacking.extend(block for block in batch if block not in found)
+            if found:
+                await store.put(blocks[batch[0]], list(found.items()))
+                progress.copied += sum(map(len, found.values()))
+
+        batches = batched(
+            blocks, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda one: sizes.get(one, PAYLOAD_SIZE_MAX)
+        )
+        await in_parallel(copy, list(batches), _BATCHES_AT_ONCE)
+        return lacking
+
+    async def _fetch(self, block: BlockId) -> Buffer | None:
+        with suppress(CapsaError):  # only nodes within reach are asked, or each block would wait for the others
+            return await self._fetcher.fetch(block, among=set(self._links.within_reach()))
+        return None
+
+    async def _note_lacking(self, site: Site, blocks: Sequence[BlockId], progress: Progress) -> None:
+        """Count blocks that a target cannot get. If this computer relied on it for them, they are damaged here, too."""
+        progress.lacking.update(blocks)
+        places = self._storage.tier.places
+        if relied_on := [block for block, targets in (await places.find(blocks)).items() if site.id in targets]:
+            await places.remove(site.id, relied_on)
+            await self._segments.quarantine(await self._storage.store.missing(relied_on))
+
+    # --- the state
+
+    def _state_with(self, heads: Sequence[Head], copy: _Copy) -> TargetState:
+        gossip = self._members.gossip
+        return TargetState(
+            self._members.founding,
+            tuple(map(encode_signed, gossip.statements())),
+            tuple(record.signed for record in gossip.records()),
+            tuple(head.signed for head in heads),
+            self._secrets.held,
+            tuple(sorted(copy.whole | copy.incomplete)),
+            tuple(sorted(copy.incomplete)),
+            tuple(sorted(copy.releases)),
+        )
+
+    async def _write_state(self, site: Site, store: TargetStore, state: TargetState, name: StateName) -> None:
+        await store.hold()
+        sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
+        await site.requests.put(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
+
+    # --- upkeep
+
+    async def _find_releases(self, store: TargetStore) -> list[bytes]:
+        """Return the signed releases that the target lacks. Those of this moment precede the state that is written."""
+        owner, found, after = self._config.owner, dict[bytes, None](), b""
+        while claims := await store.open_claims(owner, after, LIST_MAX):
+            after, left = claims[-1], await self._segments.released(owner, claims)
+            while left and (notes := await self._segments.releases(owner, sorted(left), LIST_MAX)):
+                found |= dict.fromkeys(notes)
+                ended = {claim for signed in notes for claim in ReleaseNote.parse(signed, self._config.network).claims}
+                left = left - ended if left & ended else set()
+        return list(found)
+
+    async def _release(self, store: TargetStore, releases: Sequence[bytes]) -> None:
+        """Pass on releases, and move what nothing keeps any more into the target's bin."""
+        for signed in releases:
+            await store.release(ReleaseNote.parse(signed, self._config.network))
+        now = self._clock.now()
+        while blocks := await store.collectable(now):
+            await store.bin(blocks, now)
+        await store.flush()
+
+    async def scrub(self, store: TargetStore, position: int, size: int | None) -> int:
+        """Read so many bytes of a store from a position on, by default to its end; return where to go on, or 0."""
+        while True:
+            position = (await store.scrub(position, size or _SCRUB_SIZE)).position
+            if not position or size is not None:
+                await store.give_up_unreadable()
+                return position
+            if store.outage is not None:
+                raise store.outage

@@ -1,0 +1,132 @@
+"""Find and create targets, and read and write their states (`capsa.core.targets.layout`)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from typing import Final, Protocol
+
+from msgspec.structs import replace
+
+from capsa.core.control.targets import TargetAddress
+from capsa.core.targets.layout import (
+    DESCRIPTOR,
+    DESCRIPTOR_SIZE_MAX,
+    README,
+    STATES,
+    Descriptor,
+    StateName,
+    parse_state_names,
+)
+from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
+from capsa.errors import FormatError, IntegrityError
+from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo, silence
+from capsa.stores.bucket.requests import Requests
+
+_LOOK_SECONDS: Final = 20.0
+"""A disk that sleeps needs some of them to spin up."""
+_STATES_MAX: Final = 1_000_000
+_FIRST_READ_SIZE: Final = 1024 * 1024
+
+
+class Places(Protocol):
+    """How targets are reached on this computer. The simulated world implements it, too."""
+
+    def open(self, address: TargetAddress, folder: str = "") -> Bucket:
+        """Return the objects below a folder at an address; sends nothing. Raises `UsageError` for a bad address."""
+        ...
+
+    async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
+        """Return the other addresses that a target would have if its disk were mounted at another place."""
+        ...
+
+
+class Subfolder:
+    """The objects below a folder of a `Bucket`, as a `Bucket`."""
+
+    def __init__(self, bucket: Bucket, folder: str) -> None:
+        self.location = f"{bucket.location}/{folder}"
+        self.page_size = bucket.page_size
+        self.billed_days_min = bucket.billed_days_min
+        self._bucket = bucket
+        self._prefix = f"{folder}/"
+
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        return await self._bucket.put(self._prefix + name, pieces)
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        found = await self._bucket.get(self._prefix + name, start, stop)
+        return found and (found[0], replace(found[1], name=name))
+
+    async def page(self, folder: str, after: str) -> list[ObjectInfo]:
+        page = await self._bucket.page(self._prefix + folder, after and self._prefix + after)
+        return [replace(one, name=one.name.removeprefix(self._prefix)) for one in page]
+
+    async def delete(self, name: str) -> None:
+        await self._bucket.delete(self._prefix + name)
+
+
+async def read_descriptor(places: Places, address: TargetAddress) -> Descriptor | None:
+    """Return which target is at an address, or None; raises `BucketError`, and as `Descriptor.parse`.
+
+    If the descriptor is damaged, its copy is looked for.
+    """
+    bucket = places.open(address)
+    try:
+        async with asyncio.timeout(_LOOK_SECONDS):
+            found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
+            with suppress(FormatError):
+                if found:
+                    return Descriptor.parse(found[0])
+            found = await bucket.get(f"{DESCRIPTOR}.copy", 0, DESCRIPTOR_SIZE_MAX) or found
+    except TimeoutError:
+        raise silence() from None
+    return Descriptor.parse(found[0]) if found else None
+
+
+async def create_target(requests: Requests, descriptor: Descriptor) -> None:
+    """Create a target among the objects at an address. It exists once its descriptor does, which comes last."""
+    await requests.put(f"{descriptor.folder}/README.txt", [README])
+    for name in (f"{DESCRIPTOR}.copy", DESCRIPTOR):
+        await requests.put(name, [descriptor.encode()])
+
+
+async def list_folder(requests: Requests, folder: str) -> AsyncIterator[str]:
+    """Yield the names of the objects in a folder."""
+    page = list[ObjectInfo]()
+    while page := await requests.page(folder, page):
+        for one in page:
+            yield one.name
+
+
+async def list_states(requests: Requests) -> dict[str, list[StateName]]:
+    """Return the states of each prefix, the oldest first."""
+    names = list[str]()
+    async for name in list_folder(requests, STATES):
+        names.append(name)
+        if len(names) > _STATES_MAX:
+            raise BucketRefusedError(
+                f"The target has too many files in {STATES}/.", "Delete those that capsa did not write."
+            )
+    return parse_state_names(names)
+
+
+async def read_state(requests: Requests, name: StateName, key: bytes) -> TargetState | None:
+    """Return a state; None if it is damaged or gone."""
+    found = await requests.get(str(name), 0, _FIRST_READ_SIZE)
+    if found and _FIRST_READ_SIZE < found[1].size <= STATE_SIZE_MAX:
+        found = await requests.get(str(name), 0, found[1].size)
+    with suppress(IntegrityError):
+        return open_state(found[0], key, name) if found else None
+    return None
+
+
+async def read_newest_state(
+    requests: Requests, names: Sequence[StateName], key: bytes
+) -> tuple[StateName, TargetState] | None:
+    """Return the last of some states that can be read."""
+    for name in reversed(names):
+        if state := await read_state(requests, name, key):
+            return name, state
+    return None

@@ -1,0 +1,161 @@
+"""Let the home's store count the blocks that are only on a target as its own, and read them from there.
+
+So a backup without a local copy, and a computer that was recovered from a target, work as any other: files are
+deduplicated, counted, restored and sent to new members. Only reading needs the disk to be plugged in.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from typing import Any, Final, ParamSpec, TypeVar
+
+import apsw
+
+from capsa.core.ids import BlockId, Buffer, OwnerId
+from capsa.errors import NoSpaceError, NotFoundError
+from capsa.runtime import Lane, Workers
+from capsa.stores.disk import Disk, file_status
+from capsa.stores.recovery.startup import reading
+from capsa.stores.segments import SegmentStore
+from capsa.stores.wrappers.base import StoreWrapper
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+TABLE_NAME: Final = "targets.db"
+NOWHERE: Final = ""
+"""In place of a target's id: the block is to leave this disk, but no target has it yet."""
+_SCHEMA: Final = """
+CREATE TABLE IF NOT EXISTS places(block BLOB, target TEXT, size INTEGER NOT NULL, PRIMARY KEY(block, target))
+    WITHOUT ROWID
+"""
+_FIND: Final = "SELECT block, target FROM carray(?) AS asked CROSS JOIN places ON block = asked.value"
+_BY_BLOCK: Final = (
+    "SELECT block, max(size) FROM places WHERE block > ?2 GROUP BY block HAVING {} ORDER BY block LIMIT ?3"
+)
+_ONLY_ON: Final = "total(target = ?1) AND NOT total(target NOT IN (?1, ''))"
+
+
+class PlaceTable:
+    """`targets.db`: which targets have the blocks that need no local copy. It is created with its first row."""
+
+    def __init__(self, disk: Disk, workers: Workers) -> None:
+        self._disk = disk
+        self._workers = workers
+        self._connection: apsw.Connection | None = None
+
+    async def open(self) -> None:
+        if await self._run(file_status, self._disk, TABLE_NAME):
+            await self._run(self._connect)
+
+    async def close(self) -> None:
+        if self._connection is not None:
+            await self._run(self._connection.close)
+            self._connection = None
+
+    def _connect(self) -> apsw.Connection:
+        if self._connection is None:
+            connection = self._disk.database(TABLE_NAME, durable=True)
+            connection.execute(_SCHEMA)
+            self._disk.sync_folder("")
+            self._connection = connection
+        return self._connection
+
+    async def find(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[str]]:
+        """Return the ids of the targets of those blocks that are on any."""
+        found: dict[BlockId, set[str]] = {}
+        for block, target in await self._select(_FIND, apsw.carray(tuple(blocks))) if blocks else ():
+            if target != NOWHERE:
+                found.setdefault(block, set()).add(target)
+        return found
+
+    async def absent_from(self, target: str, after: bytes, limit: int) -> dict[BlockId, int]:
+        """Return the next blocks, with their sizes, that are not known to be on a target."""
+        return dict(await self._select(_BY_BLOCK.format("NOT total(target = ?1)"), target, after, limit))
+
+    async def only_on(self, target: str, after: bytes, limit: int) -> dict[BlockId, int]:
+        """Return the next blocks, with their sizes, that are on a target and on no other one."""
+        return dict(await self._select(_BY_BLOCK.format(_ONLY_ON), target, after, limit))
+
+    async def add(self, target: str, sizes: Mapping[BlockId, int]) -> None:
+        """Note, durably, that a target has these blocks."""
+        rows = [(block, target, size) for block, size in sizes.items()]
+        await self._change("INSERT OR IGNORE INTO places VALUES(?,?,?)", rows)
+
+    async def remove(self, target: str, blocks: Collection[BlockId]) -> None:
+        """Note, durably, that a target has these blocks no longer."""
+        if self._connection is not None:
+            await self._change("DELETE FROM places WHERE block = ? AND target = ?", [(one, target) for one in blocks])
+
+    async def remove_target(self, target: str) -> None:
+        if self._connection is not None:
+            await self._change("DELETE FROM places WHERE target = ?", [(target,)])
+
+    async def _select(self, sql: str, *values: apsw.Binding) -> list[Any]:
+        if self._connection is None:
+            return []
+        return await self._run(lambda: self._connect().execute(sql, values).fetchall())
+
+    async def _change(self, sql: str, rows: Sequence[tuple[apsw.SQLiteValue, ...]]) -> None:
+        def change() -> None:
+            try:
+                with self._connect() as connection:
+                    connection.executemany(sql, rows)
+            except apsw.FullError:
+                raise NoSpaceError("The disk is full.", "Free some space on it.") from None
+
+        if rows:
+            await self._run(change)
+
+    async def _run(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        with reading():
+            return await self._workers.run(Lane.READ, job, *args, **kwargs)
+
+
+class TargetTier(StoreWrapper):
+    """A store that also has an owner's blocks on targets. Reading one raises `DiskError` while these are absent."""
+
+    def __init__(self, segments: SegmentStore, places: PlaceTable, owner: OwnerId) -> None:
+        super().__init__(segments)
+        self._segments = segments
+        self._owner = owner
+        self.places = places
+        self.read: Callable[[BlockId, Collection[str]], Awaitable[Buffer]] | None = None
+        """Returns a block from one of these targets."""
+
+    async def get(self, block: BlockId) -> Buffer:
+        try:
+            return await self._segments.get(block)
+        except NotFoundError:
+            if self.read is None or not (targets := (await self.places.find([block])).get(block)):
+                raise
+        return await self.read(block, targets)
+
+    async def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
+        try:
+            return await self._segments.sample(block, offset, size)
+        except NotFoundError:
+            data = await self.get(block)
+        return bytes(data[offset % len(data) :][:size]), len(data)
+
+    async def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        return await self._on_no_target(await self._segments.missing(blocks))
+
+    async def damaged(self) -> list[BlockId]:
+        return await self._on_no_target(await self._segments.damaged())
+
+    async def present(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """As `SegmentStore.present`."""
+        here = set(await self._segments.present(blocks))
+        here |= (await self.places.find([block for block in blocks if block not in here])).keys()
+        return [block for block in blocks if block in here]
+
+    async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        here = set(await self._segments.claimed(blocks))
+        if on_targets := await self.places.find([block for block in blocks if block not in here]):
+            here.update(block for block, _ in await self._segments.covering(list(on_targets), self._owner))
+        return [block for block in blocks if block in here]
+
+    async def _on_no_target(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        on_targets = await self.places.find(blocks)
+        return [block for block in blocks if block not in on_targets]
