@@ -50,6 +50,7 @@ MAY_CHOOSE = {
     "node/storage.py",
     "api/home/running_node.py",
     "api/home/node_factory.py",
+    "api/home/target_places.py",
     "api/health/doctor/index_rebuild.py",
 }
 """What builds a node's store, and what talks to a node, or to a disk without one, before there is anything to pass."""

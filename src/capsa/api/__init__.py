@@ -21,6 +21,7 @@ A method of a client calls one function of these packages, and so does a command
 | let all members read a folder | `publications` |
 | make and find small pictures of photos | `thumbnails` |
 | verify, repair, offload, evict, leave | `copies` |
+| keep a copy on a disk or in a bucket | `targets` |
 | try a recovery | `drill` |
 | status, metrics, `doctor` | `health` |
 | list, invite and revoke members | `members` |

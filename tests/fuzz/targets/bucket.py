@@ -1,4 +1,4 @@
-"""What comes from a bucket, and the file with its key."""
+"""What comes from a bucket, or a target, and the file with its key."""
 
 from __future__ import annotations
 
@@ -10,10 +10,13 @@ from msgspec.structs import replace
 from capsa.api.home.bucket_settings import check_endpoint, check_store, parse_credentials
 from capsa.core.bucket.objects import decode_summary, parse_name
 from capsa.core.bucket.writers import parse_writer
+from capsa.core.targets.layout import Descriptor, parse_state_names
+from capsa.core.targets.state import open_state
 from tests.fuzz.target import Target
 from tests.fuzz.targets.notes import vectors_of
 
 _VECTORS: Final = vectors_of("bucket")
+_TARGET: Final = vectors_of("targets")
 _NAME: Final = parse_name(_VECTORS["name"])
 
 
@@ -25,6 +28,15 @@ def _summary(data: bytes) -> None:
 def _name(data: bytes) -> None:
     text = data.decode(errors="replace")
     assert str(parse_name(text) or parse_writer(text) or text) == text
+
+
+def _descriptor(data: bytes) -> None:
+    assert Descriptor.parse((descriptor := Descriptor.parse(data)).encode()) == descriptor
+
+
+def _state(data: bytes) -> None:
+    [[name]] = parse_state_names([_TARGET["name"]]).values()
+    assert open_state(data, bytes.fromhex(_TARGET["key"]), name).founding == b"founding"
 
 
 def _address(data: bytes) -> None:
@@ -39,6 +51,8 @@ def _credentials(data: bytes) -> None:
 TARGETS: Final = [
     Target("summary of an object", _summary, lambda: [bytes.fromhex(_VECTORS["object"])[_NAME.segment_size :]], 1_000),
     Target("name in a bucket", _name, lambda: [_VECTORS["name"].encode(), _VECTORS["marker"].encode()], 1_000),
+    Target("descriptor of a target", _descriptor, lambda: [_TARGET["descriptor"].encode()], 1_000),
+    Target("state on a target", _state, lambda: [bytes.fromhex(_TARGET["state"])], 1_000),
     Target("address of a bucket", _address, lambda: [b"s3://pool/a/b", b"https://example.net:9000/s3"], 1_000),
     Target("key of a bucket", _credentials, lambda: [b"[default]\naccess_key = a\nsecret_key = 'b' # c\n"], 1_000),
 ]

@@ -4,5 +4,5 @@ Begin with `pipeline`, whose stages are `changes`, `upload`, `deletions` and `up
 running it between two `hooks`. `ownership` keeps folders of one name apart, `history_import` adds older states, and
 `mass_changes` notices when most files go or change. `overlaps` keeps backups and the folders of programs apart.
 
-May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `snapshots`.
+May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `snapshots`, `targets`.
 """

@@ -2,5 +2,6 @@
 
 These ask the node; `capsa.core.health` judges its replies.
 
-May use, of the packages beside it: `backup`, `drill`, `home`, `keystore`, `members`, `schedule`, `snapshots`, `web`.
+May use, of the packages beside it: `backup`, `drill`, `home`, `keystore`, `members`, `schedule`, `snapshots`,
+`targets`, `web`.
 """

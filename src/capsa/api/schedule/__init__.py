@@ -5,5 +5,5 @@ node. `folders` changes the schedule, `backups` stores it in the network, and `r
 computer.
 
 May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `publications`, `restore`, `snapshots`,
-`thumbnails`.
+`targets`, `thumbnails`.
 """

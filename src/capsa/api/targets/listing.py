@@ -15,6 +15,7 @@ from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import moment_if
 from capsa.core.control.targets import ListTargets, TargetLine, Targets
 from capsa.core.health.targets import OVERDUE_DAYS, describe_target, is_overdue
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, UnknownKindError
 
@@ -51,7 +52,7 @@ class Target(Struct, frozen=True):
     sentence: str
     """All that in words."""
     lacks: tuple[str, ...] | None = None
-    """The ids of this computer's snapshots that it does not have; None while the keys are locked."""
+    """The short ids of this computer's snapshots that it does not have; None while the keys are locked."""
 
 
 async def ask_targets(connection: HomeConnection, *, look: bool = False) -> tuple[TargetLine, ...]:
@@ -105,7 +106,7 @@ def _lacking(connection: HomeConnection, line: TargetLine, snapshots: Sequence[S
     had = max((mark.sequence for mark in line.heads if mark.device == home), default=0)
     later = (one for one in snapshots if one.entry.dot.device == home and one.entry.dot.sequence > had)
     # Compaction writes an old snapshot again, with the same id.
-    return tuple(one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
+    return tuple(one.id[:ID_SHOWN] for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
 
 
 def overdue_days(connection: HomeConnection) -> int:

@@ -3,5 +3,5 @@
 `layout` names what is stored on one, `state` is the record that makes it recoverable, and `deletion` decides what may
 go.
 
-May use, of the packages beside it: `catalog`, `members`.
+May use, of the packages beside it: `catalog`.
 """

@@ -4,5 +4,5 @@ The `registry` has what is known of each target, and a `site` is the way to one.
 deletes from it, and `eviction` frees the home's disk of what it has. `recovery` takes in the owner's data from it, and
 `seeding` another member's.
 
-May use, of the packages beside it: `blocks`, `copies`, `members`, `state`, `store`.
+May use, of the packages beside it: `blocks`, `copies`.
 """

@@ -1,0 +1,70 @@
+"""The descriptor and the states of a target, and which states are deleted."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.core.keys import OwnerKeys
+from capsa.core.targets.deletion import outdated_states, ripe_before
+from capsa.core.targets.layout import Descriptor, StateName, parse_state_names
+from capsa.core.targets.state import TargetState, open_state, seal_state, state_key
+from capsa.errors import FormatError, HomeError, IntegrityError
+from tests.fuzz.targets.notes import vectors_of
+
+VECTORS = vectors_of("targets")
+KEY, SEALED = bytes.fromhex(VECTORS["key"]), bytes.fromhex(VECTORS["state"])
+NAME = StateName("0123456789abcdef", 7, 1_800_000_000)
+STATE = TargetState(
+    b"founding",
+    (b"statement",),
+    (b"record",),
+    (b"head",),
+    (b"s" * 32,),
+    (b"p" * 32, b"q" * 32),
+    (b"q" * 32,),
+    (b"release",),
+)
+DAY = 86400
+
+
+def test_a_state_is_frozen():
+    assert state_key(OwnerKeys.from_entropy(bytes(range(32)))) == KEY
+    assert seal_state(STATE, KEY, NAME, bytes(range(12))) == SEALED
+    assert open_state(SEALED, KEY, NAME) == STATE and "sss" not in repr(STATE)
+
+
+@pytest.mark.parametrize(
+    ("sealed", "key", "name"),
+    [(b"", KEY, NAME), (SEALED[:-1], KEY, NAME), (SEALED, bytes(32), NAME), (SEALED, KEY, replace(NAME, number=8))],
+    ids=["empty", "cut", "another owner", "renamed"],
+)
+def test_a_state_opens_only_whole_with_its_key_and_under_its_name(sealed, key, name):
+    with pytest.raises(IntegrityError):
+        open_state(sealed, key, name)
+
+
+def test_states_are_ordered_by_number_whatever_the_clock_said_and_other_files_are_ignored():
+    later = replace(NAME, number=8, time=0)
+    assert parse_state_names([str(later), VECTORS["name"], *VECTORS["bad_names"]]) == {NAME.prefix: [NAME, later]}
+
+
+def test_a_descriptor_is_frozen():
+    descriptor = Descriptor.parse(VECTORS["descriptor"].encode())
+    assert (descriptor.folder, descriptor.name, descriptor.bin_days) == ("capsa-target/00112233445566ff", "USB-1", 30)
+    assert descriptor.encode().decode() == VECTORS["descriptor"]
+    with pytest.raises(HomeError, match="newer capsa"):
+        Descriptor.parse(b'{"version": 2}')
+
+
+@pytest.mark.parametrize("text", VECTORS["bad_descriptors"], ids=range(5))
+def test_a_damaged_descriptor_is_refused(text):
+    with pytest.raises(FormatError):
+        Descriptor.parse(text.encode())
+
+
+def test_a_state_stays_until_its_successor_is_as_old_as_the_bin_and_the_last_two_always_do():
+    states = [StateName("p", number, day * DAY) for number, day in enumerate((1, 2, 50, 51, 52))]
+    assert outdated_states(states, now=60 * DAY, ripe=ripe_before(60 * DAY, 59 * DAY, 30)) == states[:1]
+    assert outdated_states(states, now=900 * DAY, ripe=ripe_before(900 * DAY, 59 * DAY, 30)) == states[:1]
+    assert outdated_states(states, now=900 * DAY, ripe=ripe_before(900 * DAY, 899 * DAY, 30)) == states[:3]

@@ -1,0 +1,269 @@
+"""`backup --to`, `target` and `recover --from`, for one person with a disk and no running node."""
+
+from __future__ import annotations
+
+import random
+import shutil
+import time
+
+import pytest
+
+import capsa
+from capsa.api.home.folder import Home
+from capsa.api.runtime import SystemClock
+from tests.faces.cli.commands.backing import read, write
+from tests.faces.cli.inprocess import run, run_well
+
+pytestmark = pytest.mark.gate
+DAY = 86400
+
+
+class Ann:
+    """Her computer, her folder `docs`, and her disk."""
+
+    def __init__(self, folder, **options):
+        self.folder, self.home, self.docs = folder, folder / "ann", folder / "docs"
+        (folder / "words").write_text(capsa.create_home(self.home, name="Ann", **options).phrase)
+        self.usb = self.disk("usb:share=a,b c")
+        write(self.docs, {"note": "first", "sub/film": film("film")})
+
+    def disk(self, name):
+        (self.folder / "disks" / name).mkdir(parents=True)
+        return self.folder / "disks" / name
+
+    def __call__(self, *words, code=0):
+        outcome = run(self.home, *map(str, words))
+        assert outcome.code == code, outcome
+        return outcome
+
+    def backup(self, *words, code=0):
+        return self("backup", self.docs, *words, code=code)
+
+    def unplug(self, disk):
+        """Leave the empty mount point."""
+        away = disk.rename(disk.with_name(f"{disk.name} away"))
+        disk.mkdir()
+        return lambda: (disk.rmdir(), away.rename(disk))
+
+    def recover(self, disk, *words, code=0):
+        shutil.rmtree(self.home, ignore_errors=True)
+        return self(
+            "recover", "--from", disk, "--phrase-file", self.folder / "words", "--no-passphrase", *words, code=code
+        )
+
+    def restored(self, *words):
+        shutil.rmtree(out := self.folder / "out", ignore_errors=True)
+        self("restore", "docs", "-o", out, *words)
+        return read(out / "docs")
+
+
+def film(seed):
+    return random.Random(seed).randbytes(200_000).hex()
+
+
+def files_of(disk):
+    return {path: path.read_bytes() for path in disk.rglob("*") if path.is_file()}
+
+
+def objects_of(disk):
+    return sorted(disk.glob("capsa-target/*/*/segments/*"), key=lambda path: -path.stat().st_size)
+
+
+@pytest.fixture
+def ann(tmp_path, monkeypatch):
+    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: "disks" in path.parts)
+    return Ann(tmp_path)
+
+
+@pytest.fixture
+def days(monkeypatch):
+    """Lets days pass."""
+    passed = [0]
+    monkeypatch.setattr(SystemClock, "now", lambda self: time.time() + passed[0] * DAY)
+    return lambda count: passed.__setitem__(0, passed[0] + count)
+
+
+@pytest.mark.parametrize("local_copy", ["yes", pytest.param("no", marks=pytest.mark.full)])
+def test_every_snapshot_comes_back_from_a_copy_of_the_disk_with_the_words_alone(ann, local_copy):
+    first = ann.backup("--to", ann.usb, "--local-copy", local_copy)
+    assert "All files of this computer go to the target" in first.stderr
+    nights = {first.last["snapshot"]["id"]: read(ann.docs)}
+    write(ann.docs, {"note": "second", "new": film("new")})
+    (ann.docs / "sub" / "film").unlink()
+    nights[ann.backup("--local-copy", local_copy).last["snapshot"]["id"]] = read(ann.docs)
+    status = ann("status").last
+    assert status["health"] == "ok" and bool(status["targets"][0]["only_there"]) == (local_copy == "no")
+    copy = shutil.copytree(ann.usb / "capsa-target", ann.disk("copy") / "capsa-target", copy_function=shutil.copyfile)
+    before = files_of(copy)
+    assert "was last updated on" in ann.recover(copy, "--replaces", "Ann").stderr
+    assert {snapshot: ann.restored("--at", snapshot) for snapshot in nights} == nights
+    assert files_of(copy) == before
+    [update] = ann.backup("--adopt").documents[0]["backup"]["targets"]
+    assert update["state"] == "current" and update["copied"] < 100_000
+    assert len(list(copy.glob("*/*/segments"))) == 1
+
+
+def test_an_absent_disk_is_normal_until_it_is_named_or_overdue_and_its_mount_point_stays_empty(ann, days):
+    ann.backup("--to", ann.usb)
+    plug_in = ann.unplug(ann.usb)
+    lacked = [ann.backup(code=4).last["snapshot"]["id"]]
+    named = ann.backup("--to", ann.usb, code=1)
+    assert "is not there" in named.stderr and not list(ann.usb.iterdir())
+    status = ann("status").last
+    assert sorted(status["targets"][0]["lacks"]) == sorted([*lacked, named.last["snapshot"]["id"]])
+    assert status["health"] == "degraded" and "not been updated" not in str(status["reasons"])
+    days(15)
+    assert "has not been updated since" in str(ann("status").last["reasons"])
+    ann("target", "sync", code=1)
+    plug_in()
+    ann("target", "sync")
+    assert ann("status").last["health"] == "ok"
+
+
+@pytest.mark.full
+def test_two_disks_take_turns_at_one_mount_point_also_without_a_local_copy(ann):
+    ann("target", "add", ann.usb, "--name", "Home")
+    home = ann.usb.rename(ann.usb.with_name("home"))
+    ann.usb.mkdir()
+    ann("target", "add", ann.usb, "--name", "Office")
+    ann.backup("--local-copy", "no")
+    office, _ = ann.usb.rename(ann.usb.with_name("office")), home.rename(ann.usb)
+    ann("target", "sync")
+    assert [(one["name"], one["current"]) for one in ann("target", "list").documents] == [
+        ("Home", True),
+        ("Office", True),
+    ]
+    assert ann("status").last["bytes"] < 100_000
+    for disk in (ann.usb, office):
+        ann.recover(disk)
+        assert ann.restored() == read(ann.docs)
+
+
+def test_a_target_on_the_same_disk_is_never_safe_and_one_within_the_folder_is_not_backed_up(ann):
+    (inside := ann.docs / "backup").mkdir()
+    assert "on the same disk" in ann.backup("--to", inside).stderr
+    ann.backup()
+    assert ann.restored().keys() == {"note", "sub/film"}
+    assert "on one disk only" in str(ann("status").last["reasons"])
+
+
+def test_its_finder_gets_no_name_content_or_secret_and_cannot_write_to_it_or_recover(ann, tmp_path):
+    ann.backup("--to", ann.usb)
+    before = files_of(ann.usb)
+    for secret in (Home.open(ann.home).secret(), b"film", film("film")[:32].encode(), b"\xa3Ann"):
+        assert not [path for path, data in before.items() if secret in data]
+    (tmp_path / "eve").mkdir()
+    eve = Ann(tmp_path / "eve")
+    assert "somebody else's" in eve.backup("--to", ann.usb, code=7).stderr
+    assert "nobody in your network" in eve("target", "import", ann.usb, code=7).stderr
+    assert "does not belong" in eve.recover(ann.usb, code=7).stderr
+    assert files_of(ann.usb) == before and not eve.home.exists()
+
+
+def flip(path):
+    data = bytearray(path.read_bytes())
+    data[len(data) // 2] ^= 1
+    path.write_bytes(data)
+
+
+@pytest.mark.parametrize(
+    ("damage", "words"),
+    [
+        (flip, ["--check"]),
+        pytest.param(lambda path: path.write_bytes(b""), [], marks=pytest.mark.full),
+        pytest.param(lambda path: path.unlink(), [], marks=pytest.mark.full),
+        pytest.param(lambda path: shutil.rmtree(path.parent), [], marks=pytest.mark.full),
+    ],
+    ids=["rotten", "cut short", "deleted", "all deleted"],
+)
+def test_damage_on_the_disk_is_repaired(ann, damage, words):
+    ann.backup("--to", ann.usb)
+    damage(objects_of(ann.usb)[0])
+    assert ann("target", "sync", *words).last["update"]["copied"] > 200_000
+    ann.recover(ann.usb)
+    assert ann.restored() == read(ann.docs)
+
+
+@pytest.mark.full
+def test_space_is_freed_after_the_bins_period_but_not_while_a_mass_change_is_unacknowledged(ann, days):
+    ann("target", "add", ann.usb, "--bin-days", "5")
+    ann.backup()
+    large = objects_of(ann.usb)[0]
+    shutil.rmtree(ann.docs)
+    write(ann.docs, {str(number): "text" for number in range(30)})
+    ann.backup("--keep-last", "1", "--meant")
+    for _ in range(2):
+        days(2)
+        ann("target", "sync")
+    write(ann.docs, {str(number): "garbled" for number in range(30)})
+    ann.backup()
+    for _ in range(3):
+        days(5)
+        ann("target", "sync")
+    assert large.exists()
+    ann("meant")
+    for _ in range(2):
+        days(5)
+        ann("target", "sync")
+    assert not large.exists()
+    ann.recover(ann.usb)
+    assert ann.restored() == read(ann.docs)
+
+
+@pytest.mark.full
+def test_a_recovered_computer_restores_what_ransomware_removed_before_the_last_update(ann, days):
+    ann.backup("--to", ann.usb)
+    good = read(ann.docs)
+    days(3)
+    ann("forget", *(one["id"] for one in ann("snapshots").documents))
+    ann("rm", "-r", "docs")
+    ann("target", "sync")
+    ann.recover(ann.usb, "--replaces", "Ann")
+    ann("bin", "restore", "--at", time.strftime("%Y-%m-%d %H:%M", time.localtime(time.time() + DAY)), code=4)
+    assert ann.restored() == good
+
+
+@pytest.mark.full
+def test_a_target_is_removed_only_once_nothing_is_only_there_or_by_force(ann):
+    ann.backup("--to", ann.usb, "--local-copy", "no")
+    name, plug_in = ann("target", "list").last["name"], ann.unplug(ann.usb)
+    assert "--force" in ann("target", "remove", name, code=1).stderr
+    plug_in()
+    before = files_of(ann.usb)
+    ann("target", "remove", name)
+    assert files_of(ann.usb) == before and ann.restored() == read(ann.docs)
+    write(ann.docs, {"new": film("new")})
+    ann.backup("--to", ann.usb, "--local-copy", "no")
+    shutil.rmtree(ann.usb)
+    ann("target", "remove", name, "--force")
+    ann.backup("--to", other := ann.disk("other"))
+    ann.recover(other)
+    assert ann.restored() == read(ann.docs)
+
+
+@pytest.mark.full
+def test_a_target_is_updated_while_the_keys_are_locked(ann, tmp_path):
+    (tmp_path / "locked").mkdir()
+    locked = Ann(tmp_path / "locked", passphrase="twelve boxers hunt")
+    (phrase := tmp_path / "passphrase").write_text("twelve boxers hunt")
+    locked("target", "add", locked.usb, "--passphrase-file", phrase)
+    run_well(locked.home, "put", "-r", str(locked.docs), "--copies", "0", "--passphrase-file", str(phrase))
+    locked("target", "sync")
+    assert locked.recover(locked.usb).last["files"] >= 2
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "said"),
+    [
+        (["target", "add", "nowhere/usb"], 3, "There is no folder"),
+        (["target", "add", "smb://nas/backup"], 2, "Mount a share first"),
+        (["target", "add", ".", "--endpoint", "https://example.net"], 2, "only for a target in a bucket"),
+        (["target", "add", ".", "--bin-days", "0"], 2, "1 to 3,650"),
+        (["target", "sync"], 3, "no target"),
+        (["target", "remove", "USB"], 3, "No target is called"),
+    ],
+    ids=range(6),
+)
+def test_bad_input_gets_one_sentence(ann, monkeypatch, words, code, said):
+    monkeypatch.chdir(ann.usb)
+    assert said in ann(*words, code=code).stderr and not list(ann.usb.iterdir())
