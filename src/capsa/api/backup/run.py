@@ -9,7 +9,7 @@ from capsa.api.backup.losses import glance_at_losses
 from capsa.api.backup.order import BackupOrder, BackupSummary
 from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.sources import sources_of, with_unfinished_restores
-from capsa.api.backup.targets import sync_targets
+from capsa.api.backup.targets import relying_only_on, sync_targets
 from capsa.api.backup.upkeep import forget_replaced
 from capsa.api.files.put_run import PutResult
 from capsa.api.home.connection import HomeConnection
@@ -49,6 +49,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                 await name_holders(connection, done)
             if not order.is_interim:  # before the hook, which may unmount the disk
                 await update_targets_after(connection, order, done)
+                done = await _fill_from_folder(connection, order, done)
         except CapsaError as error:
             failure = error
             raise
@@ -122,6 +123,18 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
         pinned=first.pinned or again.pinned,
         forgotten=first.forgotten,
     )
+
+
+async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> BackupSummary:
+    """Store files again that a target lacks, because their content has left for another one that is absent."""
+    short = [one.id for one in done.targets if one.state == "failed" and one.elsewhere]
+    if not short or not done.alone or done.failed or order.rule.stdin_from:
+        return done
+    async with relying_only_on(connection, short[0]):
+        done = await _run_again(connection, order, done)
+    done.repaired = False  # nothing was damaged
+    await update_targets_after(connection, order, done)
+    return done
 
 
 async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:

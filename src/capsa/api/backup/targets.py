@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from functools import partial
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.targets.tasks import TargetUpdate, update_targets
+from capsa.client.copies.replication import glance_at_summary
 from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.control.commands import Done
+from capsa.core.control.targets import RelyOnTarget
+from capsa.core.copies.grades import Grade
 from capsa.errors import CapsaError
 
 
@@ -19,6 +25,21 @@ async def sync_targets(
     """Do as `update_targets`. With unlocked keys, also free the space of what has been in their bins long enough."""
     may_delete = None if connection.opened is None else partial(_is_calm, connection)
     return await update_targets(connection, names, check=check, may_delete=may_delete, progress=progress)
+
+
+@asynccontextmanager
+async def relying_only_on(connection: HomeConnection, target: str) -> AsyncIterator[None]:
+    """Count what is only on other targets as lost within the context; then note which snapshots the target lacks."""
+    lacks: tuple[str, ...] = ()
+    await connection.link.ask(RelyOnTarget(target), Done)
+    try:
+        yield
+        await count_needed(connection)
+        if (count := (await glance_at_summary(connection.link)).current) and not count.of(Grade.UNKNOWN, Grade.LOST):
+            lacks = count.damaged
+    finally:
+        await connection.link.ask(RelyOnTarget(target, lacks), Done)
+        await count_needed(connection)
 
 
 async def _is_calm(connection: HomeConnection) -> bool:

@@ -78,14 +78,15 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
     now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
     targets = []
     for line in lines:
-        lacks = () if line.is_current else None if snapshots is None else _lacking(connection, line, snapshots)
+        later = () if line.is_current else None if snapshots is None else _lacking(connection, line, snapshots)
+        lacks = None if later is None else tuple(dict.fromkeys((*(one[:ID_SHOWN] for one in line.lacks), *later)))
         targets.append(
             Target(
                 line.id,
                 line.name,
                 line.address.location.decode(errors="replace"),
                 moment_if(line.updated),
-                line.is_current,
+                line.is_current and not line.lacks,
                 line.is_present,
                 line.is_busy,
                 is_overdue(line, now.timestamp(), days),

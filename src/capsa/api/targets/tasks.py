@@ -56,6 +56,8 @@ class TargetUpdate(Struct, frozen=True):
     same_disk: bool = False
     is_disk: bool = True
     """Whether it is a folder, not a bucket."""
+    elsewhere: int = 0
+    """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
 
 
 class ImportedTarget(Struct, frozen=True):
@@ -148,11 +150,11 @@ async def _update(
     if done.lacking:
         [failure] = [one.failure for one in await ask_targets(connection) if one.id == line.id] or [""]
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
-        return outcome("failed", done.copied, done.repaired, 0, failure, advice)
+        return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
     if done.is_collection_due and may_delete is not None and await may_delete():
         with suppress(CapsaError):  # the next update tries again
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed
-    return outcome("current", done.copied, done.repaired, freed)
+    return outcome("current", done.copied, done.repaired, freed, elsewhere=done.elsewhere)
 
 
 async def remove_target(

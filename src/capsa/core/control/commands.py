@@ -592,5 +592,6 @@ _REPLIES: Replies = {
     targets.ListTargets: targets.Targets,
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,
+    targets.RelyOnTarget: Done,
 }
 COMMAND_MESSAGES = kinds_of(_REPLIES)

@@ -10,6 +10,7 @@ from msgspec import Meta, Struct
 from capsa.core.messages import Claim16, Count, Id, Message, Text
 
 TARGETS_MAX: Final = 32
+SnapshotIds = Annotated[tuple[Text, ...], Meta(max_length=1024)]
 _Path = Annotated[bytes, Meta(max_length=4096)]
 
 
@@ -61,6 +62,8 @@ class TargetLine(Struct, frozen=True, array_like=True):
     bin_days: Count = 0
     failure: Text = ""
     """Why the last update did not finish, unless the target was simply absent."""
+    lacks: SnapshotIds = ()
+    """The earlier snapshots that it lacks all the same, because their content is only on other targets."""
 
 
 class ListTargets(Message, frozen=True, array_like=True):
@@ -147,3 +150,17 @@ class TargetWork(Message, array_like=True, frozen=True):
     is_collection_due: bool = False
     as_of: Count = 0
     """The Unix time of the newest state that was recovered."""
+    elsewhere: Count = 0
+    """How many of the `lacking` blocks are on other targets, which are absent."""
+
+
+class RelyOnTarget(Message, frozen=True, array_like=True):
+    """Count the blocks that are only on other targets as lost, so that a backup stores them again from its folder.
+
+    That lasts until the session ends, or until this is sent again with the snapshots that the target then still
+    `lacks`: none if it lacks current files, too. The reply is `Done`.
+    """
+
+    code = 306
+    id: Text
+    lacks: SnapshotIds | None = None

@@ -30,7 +30,11 @@ def describe_target(line: TargetLine, lacks: Sequence[str], now: datetime) -> st
     """Say how far a target is, given the ids of the snapshots that it `lacks`."""
     as_of = f"as of {tell_since(now, moment(line.updated))}"
     parts = [
-        f"has everything, {as_of}" if line.is_current else f"complete {as_of}" if line.updated else "not filled yet"
+        f"has everything, {as_of}"
+        if line.is_current and not lacks
+        else f"has your files {as_of}"
+        if line.updated
+        else "not filled yet"
     ]
     if lacks:
         named = [one[:ID_SHOWN] for one in lacks[-_NAMED_MAX:]]

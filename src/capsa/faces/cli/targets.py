@@ -47,7 +47,8 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
             facts += [f"{count_of(one.repaired, 'damaged block')} replaced"] * bool(one.repaired)
             facts += [f"{show_size(one.freed)} freed"] * bool(one.freed)
             unplug = " It can be unplugged." if one.is_disk and not one.same_disk else ""
-            screen.say(safe_line(f"{one.name} has everything: {', '.join(facts)}.{unplug}"))
+            what = "your files, but not all earlier snapshots" if one.elsewhere else "everything"
+            screen.say(safe_line(f"{one.name} has {what}: {', '.join(facts)}.{unplug}"))
         elif one.state == "absent" and one.id not in wanted:
             screen.say(safe_line(f"{one.name} is not plugged in; it is updated when it is back."))
         else:

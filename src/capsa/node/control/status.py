@@ -134,9 +134,9 @@ class StatusHandlers(Component):
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
         storage = self._storage
         try:
-            stats, damaged = await storage.store.stats(), await storage.segments.damaged()
+            stats, damaged = await storage.store.stats(), await storage.tier.damaged()
             if damaged:  # an unclaimed block is no alarm: there may be no other copy to repair it from
-                damaged = await storage.segments.known_damaged()
+                damaged = await storage.tier.known_damaged()
             return stats, len(damaged), storage.segments.failure
         except DiskError as error:
             return StoreStats(0, 0, 0, 0), 0, error

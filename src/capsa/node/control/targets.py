@@ -10,8 +10,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control import targets as t
+from capsa.core.control.commands import Done
 from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
-from capsa.errors import CapsaError, LostConnectionError, ProtocolError, RefusedError
+from capsa.errors import BusyError, CapsaError, LostConnectionError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -42,10 +43,18 @@ class TargetHandlers(Component):
         self._keeper = keeper
         self._registry = keeper.registry
         self._jobs: dict[bytes, _Job] = {}
-        self.handlers: Handlers = {t.ListTargets: self._list, t.AddTarget: self._add, t.WorkOnTarget: self._work}
+        self._relying: Session | None = None
+        self.handlers: Handlers = {
+            t.ListTargets: self._list,
+            t.AddTarget: self._add,
+            t.WorkOnTarget: self._work,
+            t.RelyOnTarget: self._rely,
+        }
 
     def closed(self, session: Session) -> None:
         """End the tasks of a command that has ended: its user may want to unplug the disk."""
+        if self._relying is session:
+            self._stop_relying()
         for ticket, job in list(self._jobs.items()):
             if job.session is session and job.running is not None:
                 job.running.cancel()
@@ -83,6 +92,24 @@ class TargetHandlers(Component):
         except CapsaError as error:
             job.failure = error
 
+    async def _rely(self, session: Session, message: t.RelyOnTarget, payload: memoryview) -> Answer:
+        if self._relying not in (None, session):
+            raise BusyError("Another backup is filling a target from its folder.", "Try again when it has ended.")
+        if message.lacks is None:
+            self._relying = session
+            await self._storage.tier.rely_only_on(self._registry.get(message.id).id)
+        elif self._relying is session:
+            try:
+                lacking = len(await self._storage.tier.known_damaged())
+            finally:
+                self._stop_relying()
+            await self._registry.change(message.id, lacks=message.lacks, lacking=lacking)
+        return Done(), ()
+
+    def _stop_relying(self) -> None:
+        self._relying = None
+        self._storage.tier.rely_on_all()
+
     # --- adding
 
     async def _add(self, session: Session, message: t.AddTarget, payload: memoryview) -> Answer:
@@ -118,7 +145,8 @@ class TargetHandlers(Component):
         site = self._keeper.site(descriptor.id)
         site.move_to(address)
         site.is_present = True
-        size = await self._storage.segments.size_of(self._config.owner) if is_new else 0
+        here = await self._storage.segments.size_of(self._config.owner) if is_new else 0
+        size = max(here, *(one.size for one in self._registry.records.values()))  # some may have left for targets
         return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()
 
     async def _create(self, message: t.AddTarget) -> Descriptor:

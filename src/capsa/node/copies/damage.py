@@ -91,7 +91,7 @@ class KnownDamage(Component):
 
     async def _damaged_here(self) -> list[BlockId]:
         with suppress(DiskError):  # a store that has failed as a whole is counted as no copy at all
-            return await self._segments.known_damaged()
+            return await self._storage.tier.known_damaged()
         return []
 
     async def _claims_on(self, blocks: Sequence[BlockId]) -> list[ClaimId]:

@@ -44,7 +44,7 @@ class TargetCollector(Component):
 
     def _is_safe(self, update: Progress) -> bool:
         has_forks = any(owner == self._config.owner for owner, _ in self._members.open_forks())
-        return not (update.lacking or update.was_ahead or has_forks or self._members.behind())
+        return not (update.lacking or update.elsewhere or update.was_ahead or has_forks or self._members.behind())
 
     async def collect(self, site: Site, bin_days: int, progress: Progress) -> None:
         """Collect right after the update that has made this `progress`, if that is safe."""

@@ -113,6 +113,7 @@ class TargetKeeper(Component, TaskOwner):
             only_there=sum((await self._eviction.find_only_on(record.id)).values()) if look else 0,
             bin_days=record.bin_days,
             failure=record.failure,
+            lacks=record.lacks,
         )
 
     def _is_current(self, record: TargetRecord) -> bool:
@@ -163,7 +164,8 @@ class TargetKeeper(Component, TaskOwner):
         progress.is_collection_due = self._collector.is_due(site, progress)
         if progress.lacking:
             blocks = count_of(len(progress.lacking), "block")
-            await self._note_failure(site.id, f"{name} lacks {blocks} that no computer or target within reach has.")
+            where = "only other targets have" if progress.lacking == progress.elsewhere else "nothing within reach has"
+            await self._note_failure(site.id, f"{name} lacks {blocks} that {where}.")
 
     async def _note_failure(self, target: str, failure: str) -> None:
         with suppress(DiskError, NoSpaceError):

@@ -17,10 +17,18 @@ class Progress(Struct):
     freed: int = 0
     is_collection_due: bool = False
     as_of: int = 0
+    elsewhere: set[BlockId] = set()
     was_ahead: bool = False
     """Whether the target had a state that this computer did not know."""
 
     def report(self, *, is_done: bool) -> TargetWork:
         return TargetWork(
-            is_done, self.copied, len(self.lacking), self.repaired, self.freed, self.is_collection_due, self.as_of
+            is_done,
+            self.copied,
+            len(self.lacking),
+            self.repaired,
+            self.freed,
+            self.is_collection_due,
+            self.as_of,
+            len(self.elsewhere),
         )

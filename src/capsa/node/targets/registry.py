@@ -37,6 +37,9 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     last_collection: int = 0
     scrubbed: int = 0
     """The position at which reading its objects again goes on."""
+    lacks: tuple[str, ...] = ()
+    lacking: int = 0
+    """How many blocks those snapshots may lack. If more are lacking, other data is affected, too."""
 
 
 class _Stored(Struct, frozen=True, array_like=True):

@@ -133,9 +133,14 @@ class TargetUpdater(Component):
                 await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
             if not progress.lacking:
-                await self._registry.change(site.id, updated=now, heads=marks_of(heads), failure="")
+                await self._registry.change(site.id, updated=now, heads=marks_of(heads), failure="", lacks=())
                 await self._release(store, [*state.releases, *releases])
                 await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
+            elif record.lacks and progress.lacking == progress.elsewhere and len(progress.lacking) <= record.lacking:
+                await self._registry.change(
+                    site.id, updated=now, heads=marks_of(heads), failure="", lacking=len(progress.lacking)
+                )
+                progress.lacking = set()  # only the earlier snapshots that it is known to lack
 
     # --- copying
 
@@ -237,7 +242,9 @@ class TargetUpdater(Component):
         """Count blocks that a target cannot get. If this computer relied on it for them, they are damaged here, too."""
         progress.lacking.update(blocks)
         places = self._storage.tier.places
-        if relied_on := [block for block, targets in (await places.find(blocks)).items() if site.id in targets]:
+        found = await places.find(blocks)
+        progress.elsewhere.update(block for block, targets in found.items() if targets - {site.id})
+        if relied_on := [block for block, targets in found.items() if site.id in targets]:
             await places.remove(site.id, relied_on)
             await self._segments.quarantine(await self._storage.store.missing(relied_on))
 

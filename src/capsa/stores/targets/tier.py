@@ -25,6 +25,7 @@ R = TypeVar("R")
 TABLE_NAME: Final = "targets.db"
 NOWHERE: Final = ""
 """In place of a target's id: the block is to leave this disk, but no target has it yet."""
+_AT_ONCE: Final = 4096
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS places(block BLOB, target TEXT, size INTEGER NOT NULL, PRIMARY KEY(block, target))
     WITHOUT ROWID
@@ -122,12 +123,33 @@ class TargetTier(StoreWrapper):
         self.places = places
         self.read: Callable[[BlockId, Collection[str]], Awaitable[Buffer]] | None = None
         """Returns a block from one of these targets."""
+        self._only = ""
+        self._disregarded = list[BlockId]()
+
+    async def rely_only_on(self, target: str) -> None:
+        """Count the blocks that are only on other targets as damaged, until `rely_on_all`."""
+        self._only, self._disregarded, after = target, (disregarded := list[BlockId]()), b""
+        while blocks := await self.places.absent_from(target, after, _AT_ONCE):
+            after = max(blocks)
+            disregarded += await self._segments.missing(list(blocks))
+
+    def rely_on_all(self) -> None:
+        self._only, self._disregarded = "", []
+
+    async def known_damaged(self) -> list[BlockId]:
+        """As `SegmentStore.known_damaged`."""
+        self._disregarded = await self.missing(self._disregarded) if self._disregarded else []
+        return [*await self._on_no_target(await self._segments.known_damaged()), *self._disregarded]
+
+    async def _find(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[str]]:
+        found = await self.places.find(blocks)
+        return {block: targets for block, targets in found.items() if not self._only or self._only in targets}
 
     async def get(self, block: BlockId) -> Buffer:
         try:
             return await self._segments.get(block)
         except NotFoundError:
-            if self.read is None or not (targets := (await self.places.find([block])).get(block)):
+            if self.read is None or not (targets := (await self._find([block])).get(block)):
                 raise
         return await self.read(block, targets)
 
@@ -144,18 +166,22 @@ class TargetTier(StoreWrapper):
     async def damaged(self) -> list[BlockId]:
         return await self._on_no_target(await self._segments.damaged())
 
+    async def quarantine(self, blocks: Sequence[BlockId]) -> None:
+        on_targets = await self.places.find(await self._segments.missing(blocks))  # also on those that do not count now
+        await self._segments.quarantine([block for block in blocks if block not in on_targets])
+
     async def present(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """As `SegmentStore.present`."""
         here = set(await self._segments.present(blocks))
-        here |= (await self.places.find([block for block in blocks if block not in here])).keys()
+        here |= (await self._find([block for block in blocks if block not in here])).keys()
         return [block for block in blocks if block in here]
 
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         here = set(await self._segments.claimed(blocks))
-        if on_targets := await self.places.find([block for block in blocks if block not in here]):
+        if on_targets := await self._find([block for block in blocks if block not in here]):
             here.update(block for block, _ in await self._segments.covering(list(on_targets), self._owner))
         return [block for block in blocks if block in here]
 
     async def _on_no_target(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        on_targets = await self.places.find(blocks)
+        on_targets = await self._find(blocks)
         return [block for block in blocks if block not in on_targets]

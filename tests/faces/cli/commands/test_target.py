@@ -139,6 +139,30 @@ def test_two_disks_take_turns_at_one_mount_point_also_without_a_local_copy(ann):
         assert ann.restored() == read(ann.docs)
 
 
+@pytest.mark.full
+def test_a_second_disk_is_filled_from_the_folder_and_the_snapshots_that_it_lacks_are_named(ann):
+    write(ann.docs, {"old": film("old")})
+    (ann.docs / "photo.jpg").write_bytes(photo := random.Random(0).randbytes(3_000_000))
+    old = ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"]
+    (ann.docs / "old").unlink()
+    plug_in, second = ann.unplug(ann.usb), ann.disk("second")
+    ann.backup("--to", second)
+    assert not ann.backup().documents[0]["backup"]["sent"]
+    status = ann("status").last
+    assert (status["health"], status["damaged"], status["targets"][1]["lacks"]) == ("ok", 0, [old])
+    alone = shutil.copytree(second, ann.folder / "disks" / "alone")
+    plug_in()
+    ann("target", "sync")
+    assert [one["lacks"] for one in ann("target", "list").documents] == [[], []]
+    for disk, snapshot in ((alone, "latest"), (second, old), (ann.usb, "latest")):
+        ann.recover(disk)
+        shutil.rmtree(out := ann.folder / "out", ignore_errors=True)
+        ann("restore", "docs", "--at", snapshot, "-o", out)
+        assert (out / "docs" / "photo.jpg").read_bytes() == photo
+        assert (out / "docs" / "sub" / "film").read_text() == film("film")
+        assert (out / "docs" / "old").exists() == (snapshot == old)
+
+
 def test_a_target_on_the_same_disk_is_never_safe_and_one_within_the_folder_is_not_backed_up(ann):
     (inside := ann.docs / "backup").mkdir()
     assert "on the same disk" in ann.backup("--to", inside).stderr
