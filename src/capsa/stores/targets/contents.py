@@ -20,12 +20,14 @@ from capsa.core.targets.layout import (
     parse_state_names,
 )
 from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
-from capsa.errors import FormatError, IntegrityError
-from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo, silence
+from capsa.errors import CapsaError, FormatError, IntegrityError
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, silence
 from capsa.stores.bucket.requests import Requests
 
 _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
+_OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-": "--", "--store ": "the address "}
+"""The options of a store in a bucket that errors name, and those of a target in their place."""
 _STATES_MAX: Final = 1_000_000
 _FIRST_READ_SIZE: Final = 1024 * 1024
 
@@ -72,16 +74,26 @@ async def read_descriptor(places: Places, address: TargetAddress) -> Descriptor 
 
     If the descriptor is damaged, its copy is looked for.
     """
-    bucket = places.open(address)
     try:
         async with asyncio.timeout(_LOOK_SECONDS):
-            found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
-            with suppress(FormatError):
-                if found:
-                    return Descriptor.parse(found[0])
-            found = await bucket.get(f"{DESCRIPTOR}.copy", 0, DESCRIPTOR_SIZE_MAX) or found
+            return await _read_descriptor(places.open(address))
     except TimeoutError:
         raise silence() from None
+    except CapsaError as error:
+        for option, ours in _OPTIONS.items():
+            error.hint = error.hint.replace(option, ours)
+        raise
+
+
+async def _read_descriptor(bucket: Bucket) -> Descriptor | None:
+    try:
+        found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
+    except BucketError:  # a service names its region, for one, only in a refusal
+        found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
+    with suppress(FormatError):
+        if found:
+            return Descriptor.parse(found[0])
+    found = await bucket.get(f"{DESCRIPTOR}.copy", 0, DESCRIPTOR_SIZE_MAX) or found
     return Descriptor.parse(found[0]) if found else None
 
 
