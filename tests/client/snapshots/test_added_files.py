@@ -19,6 +19,8 @@ from capsa.errors import IncompleteError
 from capsa.runtime import loop_time
 from capsa.testing.world.sources import START
 from tests.client.snapshots.test_rewind import FURTHER, NOTE, Story, story
+from tests.scenarios.test_outcomes import drive_of, with_bob
+from tests.scenarios.test_programs import pieces_of
 
 pytestmark = pytest.mark.gate
 KEPT = {"docs/note", "docs/thesis"}
@@ -171,6 +173,19 @@ async def test_a_file_that_was_stored_in_time_but_arrived_late_stays(world):
     await asyncio.sleep(40)
     done = await undo(ann)
     assert "modification time is earlier" in done["docs/offline"] and done["docs/new"] is None
+
+
+def test_an_upload_by_webdav_is_removed_whatever_time_its_program_gave_it(tmp_path):
+    async def work(program):
+        await program.put("b/old", b"old")
+        await asyncio.sleep(5)
+        files, good = program.connection.files(), (await program.view()).now
+        await asyncio.sleep(5)
+        await (await drive_of(program)).write("b/photo", pieces_of(b"photo"), mtime_ns=10**9)
+        past, _ = await read_past(program.connection.link, files.recorder.owner, good)
+        return {one.key: one.error async for one in remove_added(files, past, good, "b", lambda _: asyncio.sleep(0))}
+
+    assert with_bob(tmp_path, lambda street: street.run("ann", work)) == {"b/photo": None}
 
 
 @story

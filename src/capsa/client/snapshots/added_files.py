@@ -16,6 +16,8 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.commit.removal import KEYS_MAX, Removed
 from capsa.client.puts.file_writer import Files
 from capsa.core.access import is_reserved
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
@@ -86,6 +88,12 @@ async def _find_reasons_to_keep(
             reasons[view.key] = _MOVED
         elif earlier[view.key].versions:
             reasons[view.key] = _HIDDEN
-        elif any(one.mtime_ns < before * 10**9 for one in view.versions):
+        elif any(_earliest_time(one) < before for one in view.versions):
             reasons[view.key] = _OLDER
     return reasons
+
+
+def _earliest_time(version: VersionEntry) -> float:
+    """Return the Unix time before which a version cannot have been stored. WebDAV clients give it any other time."""
+    filing = labels_of(version).filing
+    return version.mtime_ns / 10**9 if filing is None else filing.stored

@@ -39,7 +39,9 @@ EXAMPLES: Final = (
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("keys", nargs="+", metavar="KEY", help="files to remove; with -r prefixes")
     parser.add_argument("--recursive", "-r", action="store_true", help="remove everything under a prefix")
-    parser.add_argument("--from-snapshots", action="store_true", help="remove them from snapshots, too, for good")
+    parser.add_argument(
+        "--from-snapshots", action="store_true", help="remove them from snapshots, too, which get new ids"
+    )
     parser.add_argument("--hidden", action="store_true", help="with -r: only the files that programs have deleted")
     parser.add_argument("--dry-run", action="store_true", help="show what would be removed, and remove nothing")
     add_keys(parser)
