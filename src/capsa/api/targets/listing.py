@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import moment_if
 from capsa.core.control.targets import ListTargets, TargetLine, Targets
@@ -62,6 +63,14 @@ async def ask_targets(connection: HomeConnection, *, look: bool = False) -> tupl
     return ()
 
 
+async def ask_sole_targets(connection: HomeConnection) -> tuple[TargetLine, ...]:
+    """Return the targets while the network has no other node, and they take the place of holders; else none."""
+    if not (lines := await ask_targets(connection)):
+        return ()
+    status = await ask_status(connection.link)
+    return () if status.alive or status.suspect or status.gone else lines
+
+
 async def list_targets(connection: HomeConnection) -> list[Target]:
     """Return the targets, after a look at which disks are plugged in."""
     return await describe_targets(connection, await ask_targets(connection, look=True))
@@ -78,8 +87,9 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
     now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
     targets = []
     for line in lines:
-        later = () if line.is_current else None if snapshots is None else _lacking(connection, line, snapshots)
-        lacks = None if later is None else tuple(dict.fromkeys((*(one[:ID_SHOWN] for one in line.lacks), *later)))
+        lacks = None
+        if line.is_current or snapshots is not None:
+            lacks = tuple(one[:ID_SHOWN] for one in lacking_snapshots(connection, line, snapshots or ()))
         targets.append(
             Target(
                 line.id,
@@ -102,12 +112,16 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
     return targets
 
 
-def _lacking(connection: HomeConnection, line: TargetLine, snapshots: Sequence[StoredSnapshot]) -> tuple[str, ...]:
+def lacking_snapshots(
+    connection: HomeConnection, line: TargetLine, snapshots: Sequence[StoredSnapshot]
+) -> tuple[str, ...]:
+    """Return the ids of those snapshots that this computer made after a target's last update."""
     home = connection.home.node
     had = max((mark.sequence for mark in line.heads if mark.device == home), default=0)
     later = (one for one in snapshots if one.entry.dot.device == home and one.entry.dot.sequence > had)
     # Compaction writes an old snapshot again, with the same id.
-    return tuple(one.id[:ID_SHOWN] for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
+    new = (one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
+    return tuple(dict.fromkeys((*line.lacks, *(() if line.is_current else new))))
 
 
 def overdue_days(connection: HomeConnection) -> int:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -19,6 +20,18 @@ _NAMED_MAX: Final = 3
 def is_overdue(line: TargetLine, now: float, days: int) -> bool:
     """Whether a target has not had everything for more than so many days."""
     return now - (line.updated or line.added) > days * 86400
+
+
+def protecting(lines: Sequence[TargetLine], version: VersionEntry | None = None) -> list[TargetLine]:
+    """Return the targets on other disks that were filled; given a `version`, those that were filled with it."""
+    return [
+        line for line in lines if line.updated and not line.shares_disk and (not version or has_version(line, version))
+    ]
+
+
+def has_version(line: TargetLine, version: VersionEntry) -> bool:
+    """Whether a version was in the catalog that a target had when it last had everything."""
+    return any(mark.device == version.dot.device and mark.sequence >= version.dot.sequence for mark in line.heads)
 
 
 def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, cast
 
 from capsa.core.text.quantities import count_of, show_size
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Json, Screen, safe_line
 
 if TYPE_CHECKING:
     from capsa.api.targets.addresses import BucketArguments
@@ -53,3 +53,21 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
             screen.say(safe_line(f"{one.name} is not plugged in; it is updated when it is back."))
         else:
             screen.warn(f"{one.failure} It was not updated. {one.advice}".strip())
+
+
+def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
+    """Say what `verify` or `repair` found on each target."""
+    for one in updates:
+        if one.state == "current":
+            replaced = f"; {count_of(one.repaired, 'damaged block')} replaced" if one.repaired else ""
+            same_disk = ", but is on the same disk as your files" if one.same_disk else ""
+            screen.say(safe_line(f"{one.name} was checked and has everything{same_disk}{replaced}."))
+        elif one.state == "absent":
+            screen.say(safe_line(f"{one.name} is not plugged in, and was not checked."))
+        else:
+            screen.warn(f"{one.failure} {one.advice}".strip())
+
+
+def without_empty(fields: Json, *names: str) -> Json:
+    """Leave out these fields if they are empty: the JSON of a computer without targets does not mention any."""
+    return {name: value for name, value in fields.items() if value or name not in names}

@@ -41,9 +41,14 @@ class _OpenStore(Struct):
 
 
 class Site(Component):
-    """One target. `spawn` starts a task that ends with the node at the latest."""
+    """One target. `spawn` starts a task that ends with the node at the latest.
 
-    def __init__(self, context: NodeContext, places: Places, spawn: Spawn, target: str, address: TargetAddress) -> None:
+    A site with a `suffix` keeps indexes of its own, in a folder whose name ends so.
+    """
+
+    def __init__(
+        self, context: NodeContext, places: Places, spawn: Spawn, target: str, address: TargetAddress, suffix: str = ""
+    ) -> None:
         super().__init__(context)
         self.id = target
         self.address = address
@@ -51,6 +56,7 @@ class Site(Component):
         self.is_present = False
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
+        self._folder = f"targets/{target}{suffix}"
         self._places = places
         self._spawn = spawn
         self._open: dict[str, _OpenStore] = {}
@@ -176,7 +182,7 @@ class Site(Component):
     async def forget(self, prefixes: Collection[str] | None = None) -> None:
         """Close some stores, by default all, and delete what this computer keeps of them."""
         async with self._opening:
-            known = await self._on_disk(self._storage.disk.names, f"targets/{self.id}")
+            known = await self._on_disk(self._storage.disk.names, self._folder)
             for prefix in known if prefixes is None else prefixes:
                 if prefix in self._open:
                     await self._close(prefix)
@@ -184,7 +190,7 @@ class Site(Component):
             self._prefixes = None
 
     def _disk_of(self, prefix: str) -> DiskFolder:
-        return DiskFolder(self._storage.disk, f"targets/{self.id}/{prefix}")
+        return DiskFolder(self._storage.disk, f"{self._folder}/{prefix}")
 
     # --- reading
 

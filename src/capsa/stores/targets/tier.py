@@ -182,6 +182,11 @@ class TargetTier(StoreWrapper):
             here.update(block for block, _ in await self._segments.covering(list(on_targets), self._owner))
         return [block for block in blocks if block in here]
 
+    async def only_on_targets(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[str]]:
+        """Return the ids of the targets of those blocks that have no local copy."""
+        found = await self.places.find(blocks)
+        return {block: found[block] for block in await self._segments.missing(list(found))} if found else {}
+
     async def _on_no_target(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         on_targets = await self._find(blocks)
         return [block for block in blocks if block not in on_targets]
