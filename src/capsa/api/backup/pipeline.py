@@ -22,6 +22,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources
 from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import HomeConnection
+from capsa.api.targets.listing import ask_sole_targets
 from capsa.core.snapshots.runs import Tally
 from capsa.errors import CapsaError
 from capsa.runtime import loop_time
@@ -133,7 +134,7 @@ class _Ending(Struct):
         await collect_garbage(connection, after_repair=self.losses.are_suspected or summary.repaired)
 
     async def _wait_for_copies(self) -> None:
-        if not await paused_until(self.connection):
+        if not await paused_until(self.connection) and not await ask_sole_targets(self.connection):
             began, seconds = loop_time(), min(_COPIES_S, self.order.rule.every / _WAITING_SHARE)
             await wait_for_copies(self.connection, (), seconds, unless_full=True)
             self.order.on_waited(loop_time() - began)

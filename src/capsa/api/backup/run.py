@@ -141,6 +141,8 @@ async def update_targets_after(connection: HomeConnection, order: BackupOrder, d
     """Update the targets that are present, and add the outcomes to a summary."""
     done.targets = tuple(await sync_targets(connection, progress=order.on_copying))
     done.target, done.alone = order.target, connection.facts.members < 2
+    if done.snapshot and done.alone and any(one.state == "current" and not one.same_disk for one in done.targets):
+        done.snapshot = replace(done.snapshot, lacking=0)
 
 
 async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:

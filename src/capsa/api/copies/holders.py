@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from datetime import datetime
 
 from msgspec import Struct
@@ -11,9 +12,11 @@ from capsa.api.catalog.lookup import find_version
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import File, VersionCopies, file_of, moment_if
+from capsa.api.targets.listing import ask_targets
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.verification import count_holdings, find_copies, find_holdings
 from capsa.core.files.names import Spellings, spellings
+from capsa.core.health.targets import has_version
 from capsa.core.ids import format_id
 from capsa.core.text.times import moment
 
@@ -52,6 +55,12 @@ class FileProof(Struct, frozen=True):
     least: int
     proven: tuple[Holder, ...]
     silent: tuple[Holder, ...]
+    targets: tuple[str, ...] = ()
+    """The names of the targets that had it at their last update."""
+    only_on_targets: int = 0
+    """How many blocks have no local copy, though `copies` count them as this computer's."""
+    is_alone: bool = False
+    """Whether the network has no other node."""
 
 
 async def describe(connection: HomeConnection, key: str) -> File:
@@ -74,14 +83,18 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
         name, zone = (name or peer.name, peer.zone) if peer else (name, "")
         return Holder(format_id(node), name, zone, node == home, blocks, known)
 
-    proven = tuple(holder(node, "", blocks, moment(now)) for node, blocks in holdings.holders.items())
+    held = holdings.holders - Counter({home: holdings.on_targets})
+    proven = tuple(holder(node, "", blocks, moment(now)) for node, blocks in held.items())
     silent = tuple(
         holder(line.node, line.name, None, moment_if(max(0.0, now - line.seconds) if line.seconds >= 0 else 0))
         for line in recorded.away
         if line.node not in holdings.holders
     )
     copies = recorded if own or recorded.counted else await count_holdings(link, found, holdings, home=home)
-    return FileProof(copies, holdings.blocks, holdings.least, proven, silent)
+    targets = tuple(line.name for line in await ask_targets(connection) if has_version(line, found))
+    return FileProof(
+        copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, peers.keys() <= {home}
+    )
 
 
 async def find_holders(connection: HomeConnection, key: str, version: str | None) -> Holders:

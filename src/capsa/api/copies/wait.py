@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
 
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
+from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.tasks import update_targets
 from capsa.client.copies.counts import VersionCopies, each_copies
 from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.files.names import Spellings
+from capsa.core.health.targets import has_version, protecting
 from capsa.errors import RefusedError, UnknownKindError
+from capsa.runtime import loop_time
 
 
 async def wait_for_copies(
@@ -24,6 +30,7 @@ async def wait_for_copies(
     on_file: Callable[[VersionCopies], None] = lambda copies: None,
     on_wait: Callable[[int, int], None] | None = None,
     unless_full: bool = False,
+    on_targets: Callable[[Sequence[str], bool], None] = lambda names, have_all: None,
 ) -> int:
     """Wait until these files, or all that this home stored or inherited, have their copies; return how many lack some.
 
@@ -31,6 +38,9 @@ async def wait_for_copies(
     missing, with the most copies that are wanted and the number of nodes that are online. With `unless_full`, the wait
     also ends once holders are out of space and no copy is being sent. Raises `RefusedError` if the home was restored
     from a disk image, and no node runs in it.
+
+    While the network has no other node, one target on another disk is enough. Then only `on_targets` is called: with
+    the targets that are waited for, and with those that have everything.
     """
     link, home, waiting = connection.link, connection.home.node, []
     if keys:
@@ -39,6 +49,8 @@ async def wait_for_copies(
     elif not unless_full:  # a disk image learns from the members that it stored more; a backup has asked them already
         with suppress(UnknownKindError):
             await link.ask(HearAll(), HeardAll)
+    if (left := await _wait_for_targets(connection, waiting, timeout, on_targets)) is not None:
+        return left
     short, may_disregard = 0, not keys and connection.opened is not None
     async for last in looks(timeout):
         found = await find_copies(link, waiting, home=home)
@@ -64,6 +76,41 @@ async def wait_for_copies(
             wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None
+    return short
+
+
+async def _wait_for_targets(
+    connection: HomeConnection,
+    versions: Sequence[VersionEntry],
+    timeout: float | None,
+    on_targets: Callable[[Sequence[str], bool], None],
+) -> int | None:
+    """Update targets as they are plugged in, until these versions, by default all, are on one; return how many are not.
+
+    Returns None unless targets on other disks take the place of holders.
+    """
+    short, tried, deadline = None, set[str](), None if timeout is None else loop_time() + timeout
+    async for _ in looks(timeout):
+        if not (lines := [line for line in await ask_sole_targets(connection) if not line.shares_disk]):
+            return None
+        if due := [line.id for line in lines if not line.is_current and line.id not in tried]:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(deadline):
+                    tried |= {one.id for one in await update_targets(connection, due) if one.state == "failed"}
+            lines = [line for line in await ask_sole_targets(connection) if not line.shares_disk]
+        sound = [line for line in lines if not line.failure]
+        lacking = [version for version in versions if not protecting(sound, version)]
+        having = [
+            line.name
+            for line in sound
+            if (all(has_version(line, one) for one in versions) if versions else line.is_current)
+        ]
+        if having:
+            on_targets(having, True)
+            return 0
+        if short is None:
+            on_targets([line.name for line in lines], False)
+        short = max(1, len(lacking))
     return short
 
 

@@ -16,9 +16,10 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import LastCopies, Loss, peer_of
+from capsa.api.targets.listing import ask_sole_targets
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, list_binned
-from capsa.client.copies.counts import BATCH_MAX
+from capsa.client.copies.counts import BATCH_MAX, VersionCopies
 from capsa.client.copies.forecast import Remains, forecast, prove_remains
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import NeededData
@@ -26,6 +27,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
 from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, UnknownKindError
@@ -75,16 +77,19 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     staying = [peer for peer in peers if peer.node not in nodes]
     holders = None if home in nodes else sum(peer.node != home and peer.capacity > 0 for peer in staying)
     count = LossCount(all_answer=all(peer.state == "alive" for peer in staying), holders=holders)
-    needed = await NeededData.open(link, contents)
+    needed, targets = await NeededData.open(link, contents), await ask_sole_targets(connection)
     async for batch in abatched(_kept_versions(needed), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
-        for (_, kind), left in zip(batch, found, strict=True):
-            count.add(left, kind)
+        for (version, kind), left in zip(batch, found, strict=True):
+            copies = len(protecting(targets, version)) if left.readable and not left.copies.present else 0
+            count.add(Remains(VersionCopies(version, copies, copies)) if copies else left, kind)
     others, whole = await find_last_copies(link, nodes)
     going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
     out_of_reach = needed.select(needed.pages.out_of_reach)
     unlisted = len({*contents.gaps, *(one.device for one in out_of_reach)})
     loss = replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=unlisted)
+    if protecting(targets):  # the catalog and the snapshots of its last update can be recovered
+        return loss
     return replace(loss, metadata=await _count_last_metadata(needed, nodes))
 
 

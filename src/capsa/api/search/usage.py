@@ -13,6 +13,7 @@ from capsa.api.copies.compaction import estimate_compactable
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_care, ask_status
 from capsa.api.members.network import ask_balance
+from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.listings.snapshots import read_snapshots
@@ -75,6 +76,8 @@ class DiskUsage(Struct, frozen=True):
     removed_until: datetime | None = None
     bin_days: int | None = None
     compactable: int = 0
+    targets: dict[str, int] = {}
+    """The bytes that this computer has on each target, by its name, whatever the prefix."""
 
 
 async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) -> DiskUsage:
@@ -108,6 +111,7 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
         status.repair_size,
         care.binned_size,
         bin_days=status.shortest_bin or None,
+        targets={line.name: line.size for line in await ask_targets(connection)},
     )
     with suppress(UnknownKindError):
         for share in (await connection.link.ask(DescribeBin(), BinShares)).owners:

@@ -2,5 +2,5 @@
 
 Keep rules spare those that unfinished `restores` need, and the `late` backups of replaced computers.
 
-May use, of the packages beside it: `home`.
+May use, of the packages beside it: `home`, `targets`.
 """

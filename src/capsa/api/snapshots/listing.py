@@ -11,10 +11,12 @@ from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import settings_or_defaults
+from capsa.api.targets.listing import ask_sole_targets, lacking_snapshots
 from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import grade_snapshots
 from capsa.core.files.names import Spellings
+from capsa.core.health.targets import protecting
 from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED
 from capsa.core.snapshots.runs import PINNED
@@ -128,7 +130,10 @@ async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> 
         summary = await ask_summary(link)
         if summary.suspects_loss or summary.searching or any(one.record.lacking for one in found):
             damaged = {one.id for one in (await grade_snapshots(link, await connection.contents(), found)).damaged}
-    listed = (replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found)
+    listed = [replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found]
+    for line in protecting(await ask_sole_targets(connection)):
+        lacks = lacking_snapshots(connection, line, found)
+        listed = [one if one.id in lacks else replace(one, lacking=0) for one in listed]
     return sorted(listed, key=lambda one: (not one.imported, one.created))
 
 

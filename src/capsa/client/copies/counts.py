@@ -152,6 +152,8 @@ class Holdings(Struct):
     least: int = 0
     holders: Counter[NodeId] = field(default_factory=Counter)
     sheds: bool = False
+    on_targets: int = 0
+    """How many of the blocks that count as the home's are only on its targets."""
 
     async def ask(self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
         """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each.
@@ -161,6 +163,7 @@ class Holdings(Struct):
         proven = [0] * len(blocks)
         reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)
         self.sheds = reply.sheds
+        self.on_targets += reply.on_targets
         for line in reply.nodes:
             held = {index for index in line.indexes if index < len(blocks)}
             self.holders[NodeId(line.node)] += len(held)

@@ -32,11 +32,15 @@ class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
 
 
 class HoldersReply(Message, frozen=True, array_like=True):
-    """The nodes that have some of the blocks. If the home `sheds` files, these may want fewer copies."""
+    """The nodes that have some of the blocks. If the home `sheds` files, these may want fewer copies.
+
+    Of the blocks that count as the home's, so many are only `on_targets`.
+    """
 
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
     sheds: bool = False
+    on_targets: Count = 0
 
 
 class Contacts(Message, frozen=True, array_like=True):

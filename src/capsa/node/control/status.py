@@ -239,7 +239,9 @@ class StatusHandlers(Component):
         lines += [
             q.NodeHolds(node, tuple(i for i in range(len(blocks)) if node in found.holders[i])) for node in others
         ]
-        return q.HoldersReply(tuple(line for line in lines if line.indexes), self._state.offloaded.may_have_shed), ()
+        on_targets = await self._storage.tier.only_on_targets(blocks)
+        holding, sheds = tuple(line for line in lines if line.indexes), self._state.offloaded.may_have_shed
+        return q.HoldersReply(holding, sheds, sum(block in on_targets for block in blocks)), ()
 
     async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))

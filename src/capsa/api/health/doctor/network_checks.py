@@ -17,6 +17,7 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.router import ask_router
 from capsa.api.home.running_node import link_to_node
+from capsa.api.targets.listing import ask_targets
 from capsa.client.link import HomeLink
 from capsa.client.members import read_roster
 from capsa.core.control import commands as c
@@ -27,6 +28,7 @@ from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.diagnosis.home import Process
 from capsa.core.health.diagnosis.routes import check_routes
 from capsa.core.health.files import is_resting
+from capsa.core.health.targets import protecting
 from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
@@ -89,7 +91,11 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
             if (router := await ask_router(connection)).map_port:
                 findings.append(judge.check_router(router.state, router.addresses, router.sentence, router.advice))
         if not status.shut_out:  # else the verdict says why nobody answers
-            findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
+            known, targets = (
+                [_peer(line) for line in others],
+                [one.name for one in protecting(await ask_targets(connection))],
+            )
+            findings += judge.check_peers(known, copies=facts.copies, owners=facts.owners, targets=targets)
             findings += judge.check_answers(answers.result())
             findings += check_routes(routes.result())
         findings += judge.check_secret([_called(node) for node in await _without_secret(link)])

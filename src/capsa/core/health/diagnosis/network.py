@@ -110,8 +110,13 @@ def check_router(state: str, addresses: Sequence[str], sentence: str, advice: st
     return Finding("router", Level.WARNING if state == "failed" else Level.NOTE, sentence, advice)
 
 
-def check_peers(peers: Sequence[Peer], *, copies: int, owners: int) -> list[Finding]:
-    """Check that other nodes answer, and that there are enough for the copies wanted besides the home's."""
+def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Sequence[str] = ()) -> list[Finding]:
+    """Check that other nodes answer, and that there are enough for the copies wanted besides the home's.
+
+    `targets` are the names of those on other disks that have the files.
+    """
+    if targets and not peers:
+        return [Finding(_PEERS, Level.OK, f"No other node is known; your backups go to {listed(targets)}.")]
     if not peers:
         return [
             Finding(

@@ -11,6 +11,7 @@ from msgspec.structs import asdict
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
+from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
 from capsa.core.files.restore_paths import Selection
@@ -267,13 +268,14 @@ def _keys_to_restore(options: Namespace) -> list[Spellings]:
 
 async def _empty(options: Namespace, screen: Screen) -> None:
     async with at_home(options, members=True) as connection:
+        targets = [line.name for line in await ask_targets(connection) if line.updated]
         if ask := not options.yes and somebody_is_there():
-            question = paragraphs([*_losses(await empty_bin(connection, preview=True)), *_QUESTION])
+            question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
             if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
                 raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
         emptied = await empty_bin(connection)
     screen.document(asdict(emptied) | {"loss": emptied.loss and loss_as_json(emptied.loss)})
-    if not ask and emptied.blocks and (losses := _losses(emptied)):
+    if not ask and emptied.blocks and (losses := _losses(emptied, targets)):
         screen.note(paragraphs(losses))
     screen.say(_sum_up(emptied))
     if emptied.unfinished:
@@ -285,10 +287,10 @@ async def _empty(options: Namespace, screen: Screen) -> None:
             f"{count_of(emptied.left, 'block')} still in the bin: the node continues to delete them, or waits until "
             "other members confirm its clock."
         )
-    screen.note("Other computers keep removed files in their own bins.")
+    screen.note(f"Other computers{' and targets' if targets else ''} keep removed files in their own bins.")
 
 
-def _losses(emptied: EmptiedBin) -> list[str]:
+def _losses(emptied: EmptiedBin, targets: list[str]) -> list[str]:
     others = ", ".join(map(safe_line, emptied.members))
     ends = [f"This ends the way back through this computer for: {others}."] if others else []
     if emptied.loss is None:
@@ -296,7 +298,10 @@ def _losses(emptied: EmptiedBin) -> list[str]:
             *ends,
             "Your removed files could not be checked for other copies. If the keys are locked: 'capsa unlock'.",
         ]
-    return [*ends, *warnings_of(emptied.loss, what="removed file")]
+    warnings = warnings_of(emptied.loss, what="removed file")
+    if warnings and targets:
+        warnings.append(f"Targets are not counted: the bin on {safe_line(', '.join(targets))} may still have them.")
+    return [*ends, *warnings]
 
 
 def _sum_up(emptied: EmptiedBin) -> str:

@@ -10,7 +10,7 @@ from msgspec.structs import asdict
 from capsa.api.search.usage import DiskUsage, measure
 from capsa.core.text.quantities import count_of, parse_count, show_size
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -45,6 +45,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             "folders": usage.folders,
             "kept_by": usage.kept_by,
             "estimated": usage.estimated,
+            **({"targets": usage.targets} if usage.targets else {}),
         }
     )
     screen.result("\n".join(_as_lines(usage)))
@@ -64,6 +65,7 @@ def _as_lines(usage: DiskUsage) -> list[str]:
         )
         if own := usage.elsewhere - usage.kept_by:
             lines.append(f"Your other computers have {show_size(own)}.")
+    lines += [f"The target {safe_line(name)} has {show_size(size)} in all." for name, size in usage.targets.items()]
     if usage.missing:
         lines.append(f"{show_size(usage.missing)} of copies are still to be sent.")
     if usage.total.snapshots:

@@ -57,6 +57,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             "copies": {"least": proof.least, **asdict(copies_of(copies))},
             "holders": {holder.node: holder.blocks for holder in proof.proven},
             "offloaded": copies.offloaded,
+            **({"targets": proof.targets} if proof.targets else {}),
         }
     )
     what = f"{version.media_type}, {show_size(version.size)}" if version.kind is Kind.FILE else show_size_of(version)
@@ -69,9 +70,14 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.result("  movable: its cap may end, unless 'capsa share' gave it")
     blocks, durable = count_of(proof.blocks, "block"), count_of(copies.durable, "copy", "copies")
     each = "each " if proof.blocks > 1 else ""
-    screen.result(f"  {blocks}, {each}in {durable} or more; {copies.wanted} wanted{show_offline(copies, '; ')}")
+    counted = f", {each}in {durable} or more; {copies.wanted} wanted{show_offline(copies, '; ')}"
+    screen.result(f"  {blocks}{'' if proof.is_alone and proof.targets else counted}")
+    if proof.only_on_targets:
+        screen.result(f"  no local copy of {count_of(proof.only_on_targets, 'block')}: reading needs a target")
     if copies.offloaded:
         later = "" if copies.durable else ", once those that have it are back"
         screen.result(f"  offloaded: this computer fetches it from the others{later}")
     for holder in sorted(proof.proven, key=lambda one: -(one.blocks or 0)):
         screen.result(f"  {holder.blocks:6} on {holder.node[:12]} {holder.name}{' (this home)' if holder.here else ''}")
+    for name in proof.targets:
+        screen.result(f"  {'':6} on the target {one_line(name)}, as of its last update")

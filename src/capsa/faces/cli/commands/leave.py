@@ -12,12 +12,15 @@ from msgspec.structs import asdict
 
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
 from capsa.api.members.loss import try_to_foresee
+from capsa.api.targets.listing import ask_sole_targets
+from capsa.core.health.targets import name_with_times, protecting
 from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.keys.prompts import confirm, somebody_is_there
 from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, is_terminal
+from capsa.faces.cli.output import Screen, is_terminal, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -52,8 +55,12 @@ async def main(options: Namespace, screen: Screen) -> None:
             screen.document(await undo_leaving(context))
             screen.say("This computer stays in the network.")
             return
+        targets = protecting(await ask_sole_targets(context))
         if not options.yes:
             sentences = [_LAST] if await is_last_device(context) else []
+            if targets:
+                where = safe_line(name_with_times(targets, moment(context.clock.now()).astimezone()))
+                sentences = [f"No other computer is in this network. Your files stay on {where}."]
             if options.now and somebody_is_there():
                 sentences += warnings_of(await try_to_foresee(context, {context.home.node}))
             await confirm(
@@ -72,9 +79,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.say(f"This computer has left the network. {advice}")
     if warnings:
         screen.note(paragraphs(warnings))
-    elif shown.alone:
+    elif shown.alone and not targets:
         screen.note(f"{count_of(shown.alone, 'version')} of your files had no copy elsewhere.")
-    if shown.moving or shown.stuck:
+    if (shown.moving or shown.stuck) and not targets:
         screen.note("Some files of others have fewer copies now. Their nodes make new ones, as far as there is space.")
     if not shown.told:
         screen.note("No other node was told now. Leave this one running until it has met one.")

@@ -8,7 +8,7 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, astuple
 
 from capsa.api.health.status import BucketUsage, RepairWork, SlowedMember, Status, StatusReport, read_report
 from capsa.api.home.addresses import is_loopback
@@ -177,6 +177,8 @@ def _copies(report: StatusReport) -> str:
     """Say which copies are missing or offline, of the files that this home counts."""
     if has_misplaced_files(report.status.disk_failure or ""):
         return "not known until the node is restarted"
+    if report.status.targets and not any(astuple(report.status.peers)):
+        return "none on other computers; the targets are listed below"
     # The health status goes by needed data alone; a claim that nothing needs may lack copies.
     are_missing = report.status.underreplicated and report.status.safety != "safe"
     facts = ["some are missing ('capsa verify' names the files)"] if are_missing else []

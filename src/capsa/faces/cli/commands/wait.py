@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
 from typing import Final
 
 from capsa.api.copies.wait import list_short, wait_for_copies
 from capsa.api.results import VersionCopies, copies_of
 from capsa.core.files.names import spellings
-from capsa.core.text.quantities import count_of, parse_duration
+from capsa.core.text.quantities import count_of, join, parse_duration
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import show_offline, show_unreadable
 
 EXPLANATION: Final = (
     "Exit code 0: all copies exist. Exit code 4: some were missing when the time was up. Without a running node, "
-    "the command makes the copies itself."
+    "the command makes the copies itself. While the network has no other node, a target on another disk is enough."
 )
 EXAMPLES: Final = (
     ("capsa wait", "wait until all files that this computer stored or inherited have their copies"),
@@ -47,16 +48,27 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             there = f"only {count_of(online, 'node is', 'nodes are')} online"
             screen.note(f"{wanted} copies are wanted, but {there}: the others are made when more members are online.")
 
+    targets: list[str] = []
+
+    def show_targets(names: Sequence[str], have_all: bool) -> None:
+        targets[:] = names
+        if have_all:
+            screen.say(safe_line(f"{'These files are' if keys else 'Everything is'} on {join(names)}."))
+        else:
+            screen.note(safe_line(f"Waiting for a target to be plugged in and updated: {', '.join(names)}."))
+
     async with at_home(options, keys=True, members=True) as context:
-        short = await wait_for_copies(context, keys, timeout, on_file=show, on_wait=announce)
-        if short and not keys:
+        short = await wait_for_copies(context, keys, timeout, on_file=show, on_wait=announce, on_targets=show_targets)
+        if short and not keys and not targets:
             versions = 0
             async for copies in list_short(context):
                 show(copies)
                 versions += 1
             short = max(versions, 1)  # a page of the catalog is no file, and counts all the same
     screen.document({"short": short})
-    if short:
+    if short and targets:
+        screen.note("The time is up: no target has everything. 'capsa status' says why.")
+    elif short:
         screen.note(
             f"The time is up: {count_of(short, 'file lacks', 'files lack')} copies. Run 'capsa wait' again later."
         )

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from capsa.api.copies.what_if import predict
 from capsa.api.members.network import ask_balance
 from capsa.api.results import Loss
+from capsa.api.targets.listing import ask_sole_targets
+from capsa.core.health.targets import protecting
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.exits import Exit
@@ -42,13 +44,14 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         loss = await predict(context, options.names)
         here = any(one.node == format_id(context.home.node) for one in loss.nodes)
         kept = (await ask_balance(context)).kept_for if here else 0
+        command = "capsa recover --from TARGET" if protecting(await ask_sole_targets(context)) else "capsa recover"
     screen.document(loss_as_json(loss))
     screen.result(paragraphs(loss_lines(loss)))
     if kept:
         screen.note(f"This computer also keeps {show_size(kept)} for other members.")
     if here and (loss.safe or loss.lost + loss.unknown < loss.files):
         back = "everything" if loss.safe else "the rest"
-        screen.note(f"With this computer its keys are lost, too: your 24 words bring {back} back ('capsa recover').")
+        screen.note(f"With this computer its keys are lost, too: your 24 words bring {back} back ('{command}').")
     return Exit.DONE if loss.safe else Exit.FEWER_COPIES
 
 
