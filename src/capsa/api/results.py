@@ -205,6 +205,12 @@ class Verification(Struct, frozen=True):
     renewed: int = 0
     released: int = 0
     unexplained: int = 0
+    unchecked: int = 0
+    """How many blocks may be only on targets that cannot be read now. They are neither lost nor known to be intact."""
+    unchecked_targets: tuple[str, ...] = ()
+    """The names of the targets that are absent, or could not be checked and updated."""
+    needs_target: bool = False
+    """Whether the network has no other node, and no target has everything. `missing` does not count that."""
 
 
 class NamedNode(Struct, frozen=True):

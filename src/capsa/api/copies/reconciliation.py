@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from typing import Final, Unpack
+
+from msgspec.structs import replace
 
 from capsa.api.copies.verification import CopyReport, Observers, verify_copies
 from capsa.api.home.connection import HomeConnection
@@ -13,11 +16,14 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
+from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.tasks import TargetUpdate, update_targets
 from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import do_all_answer, glance_at_summary
 from capsa.client.needs.unneeded import ClaimSweeper, Swept
 from capsa.client.needs.walk import NeededData
+from capsa.client.scan.jobs import ignore_progress
 from capsa.client.snapshots.earlier_versions import EarlierVersions
 from capsa.client.snapshots.renewal import Renewal, if_possible
 from capsa.core.control.claims import RepeatReleases
@@ -35,11 +41,31 @@ _log = logging.getLogger(__name__)
 async def verify_and_count(
     connection: HomeConnection, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
-    """Do as `verify_copies`, and correct the health status if that differs from what was found."""
-    report = await verify_copies(connection, key, deep=deep, **observers)
+    """Do as `verify_copies`, and correct the health status if that differs from what was found.
+
+    The targets that are present are checked and updated first, `deep` by reading all of them. While the network has no
+    other node, damaged local blocks are restored from them at once: the health status would call these lost.
+    """
+    targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
+    repair = bool(targets and await ask_sole_targets(connection))
+    report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
     if report.missing or report.damaged_snapshots or (await glance_at_summary(connection.link)).suspects_loss:
         await count_needed(connection)
-    return report
+    return await _add_targets(connection, report, targets)
+
+
+async def _add_targets(connection: HomeConnection, report: CopyReport, targets: Sequence[TargetUpdate]) -> CopyReport:
+    """Add the outcomes of the targets to a report. An absent one that has everything counts, like offline nodes."""
+    rewritten = sum(one.repaired for one in targets)
+    sole = await ask_sole_targets(connection) if targets else ()
+    restored = max(0, report.corrupt - report.missing) if sole else 0  # the node fetched these from a target
+    return replace(
+        report,
+        corrupt=report.corrupt + rewritten,
+        repaired=report.repaired + rewritten + restored,
+        targets=tuple(targets),
+        needs_target=bool(sole) and not any(line.is_current for line in sole),
+    )
 
 
 async def repair_copies(
@@ -47,22 +73,31 @@ async def repair_copies(
 ) -> CopyReport:
     """Have the missing copies of a file, of a folder or of everything made; for everything, reconcile the claims, too.
 
+    The targets that are present are read whole first, and their damaged blocks are written again.
     With `release_unneeded`, unexplained claims do not wait for a week. Raises as `verify_copies` and `release_claims`.
     """
+    if as_key(key) and release_unneeded:
+        raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
+    targets = await update_targets(connection, check=True, progress=observers.get("progress", ignore_progress))
+    deep = bool(targets and await ask_sole_targets(connection))  # no holder's proof would reveal local damage
     if as_key(key):
-        if release_unneeded:
-            raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
-        return await verify_copies(connection, key, repair=True, **observers)
+        report = await verify_copies(connection, key, deep=deep, repair=True, **observers)
+        return await _add_targets(connection, report, targets)
     await wait_for_inheritance(connection.link)
     renewed = await renew_claims(connection)
-    report = await verify_copies(connection, repair=True, **observers)
+    report = await verify_copies(connection, deep=deep, repair=True, **observers)
     if report.damaged_snapshots and (healed := await renew_claims(connection)):  # the damage was not known before
         renewed += healed
         report.update(await verify_copies(connection, repair=True))
     swept = await release_claims(connection, at_once=release_unneeded)
     report.renewed, report.released, report.unexplained = renewed, swept.released, swept.unexplained
+    if targets:  # renewed claims have changed the catalog
+        repaired = {one.id: one.repaired for one in targets}
+        targets = [
+            replace(one, repaired=one.repaired + repaired.get(one.id, 0)) for one in await update_targets(connection)
+        ]
     await count_needed(connection)
-    return report
+    return await _add_targets(connection, report, targets)
 
 
 async def reconcile_if_due(connection: HomeConnection) -> None:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.results import Verification
 from capsa.api.snapshots.listing import Snapshot
+from capsa.api.targets.tasks import TargetUpdate
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies import verification
@@ -82,11 +83,14 @@ class CopyReport(Struct):
     renewed: int = 0
     released: int = 0
     unexplained: int = 0
+    unchecked: int = 0
+    targets: tuple[TargetUpdate, ...] = ()
+    needs_target: bool = False
 
     def update(self, later: CopyReport) -> None:
         """Take what is still wrong from a verification that followed a repair."""
         self.left, self.lost, self.damaged_snapshots = later.left, later.lost, later.damaged_snapshots
-        self.repaired = max(0, self.missing - later.left)
+        self.repaired, self.unchecked = max(0, self.missing - later.left), later.unchecked
 
     @property
     def verification(self) -> Verification:
@@ -103,6 +107,9 @@ class CopyReport(Struct):
             self.renewed,
             self.released,
             self.unexplained,
+            self.unchecked,
+            tuple(one.name for one in self.targets if one.state != "current"),
+            self.needs_target,
         )
 
 
@@ -240,6 +247,7 @@ class _Pass:
         report.missing += found.missing
         report.corrupt += found.damaged
         report.lost += found.lost
+        report.unchecked += found.unchecked
         report.wanted = max(report.wanted, found.copies.wanted)
         if found.missing and found.key and len(report.lacking) < _NAMED_MAX:
             report.lacking[found.key] = None

@@ -111,6 +111,8 @@ class VerifiedVersion(Struct):
     lost: int = 0
     damaged: int = 0
     snapshot: str = ""
+    unchecked: int = 0
+    """How many blocks may be only on targets that cannot be read now."""
 
     def add(self, findings: Iterable[Finding]) -> Self:
         """Add the findings for some of its blocks, and return itself."""
@@ -121,6 +123,7 @@ class VerifiedVersion(Struct):
             self.missing += found.missing
             self.lost += found.lost
             self.damaged += found.damaged
+            self.unchecked += found.unchecked
         return self
 
 

@@ -32,7 +32,8 @@ class Finding(Struct, frozen=True, array_like=True):
     """The findings for some blocks of one claim, given by its place in the request; 0 `blocks`: its part is damaged.
 
     `missing` of the blocks have fewer copies than wanted, and `lost` none. `damaged` counts copies. The block with the
-    fewest copies has `durable` of the `wanted` ones, of which `offline` are on nodes that do not answer.
+    fewest copies has `durable` of the `wanted` ones, of which `offline` are on nodes that do not answer. `unchecked`
+    blocks may be only on targets that cannot be read now.
     """
 
     claim: Count
@@ -43,6 +44,7 @@ class Finding(Struct, frozen=True, array_like=True):
     durable: Count = 0
     wanted: Count = 0
     offline: Count = 0
+    unchecked: Count = 0
 
 
 class Verified(Message, frozen=True, array_like=True):

@@ -116,7 +116,7 @@ class CommandHandlers(Component):
             **PackHandlers(context, peers).handlers,
             **GradeHandlers(context, peers, replication, maintenance, self._catalog).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
-            **Verifier(context, peers, replication).handlers,
+            **Verifier(context, peers, replication, targets).handlers,
             **VisitHandlers(context, peers).handlers,
             **(self._targets.handlers if self._targets else {}),
             **peers.publications.handlers,

@@ -19,7 +19,7 @@ from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, RepairCopies
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError
+from capsa.errors import CapsaError, DiskError, IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -28,6 +28,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.copies.survey import Findings
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, OpenQuestion
+from capsa.node.targets.keeper import TargetKeeper
 
 _SEEK_SECONDS: Final = 60.0
 """How long blocks are looked for that no holder has; what was not found by then may still be somewhere."""
@@ -55,6 +56,7 @@ class _Block(Struct, eq=False):
     offline: set[NodeId] = field(default_factory=set)
     damaged: int = 0
     lost: bool = False
+    unchecked: bool = False
 
     @property
     def copies(self) -> CopyStatus:
@@ -66,8 +68,11 @@ class _Block(Struct, eq=False):
 class Verifier(Component):
     """Answers `verify` and `repair`."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
+    ) -> None:
         super().__init__(context)
+        self._targets = targets
         self._store = context.storage.store
         self._copies = self._state.copies
         self._liveness = peers.liveness
@@ -81,6 +86,10 @@ class Verifier(Component):
         self._orphaned = False
         """Whether copies are missing that only holders can make, and `repair` asked for them."""
         self.handlers: Handlers = {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
+
+    @property
+    def _relies_on_targets(self) -> bool:
+        return self._targets is not None and self._targets.replace_holders
 
     async def _repairs(self, session: Session, message: Repairs, payload: memoryview) -> Answer:
         if self._orphaned:
@@ -208,19 +217,47 @@ class Verifier(Component):
         """Have this node and others prove what they hold. A node that does not answer counts as offline."""
         ids = list(dict.fromkeys(block.id for block in blocks))
         here = set(ids) - set(await self._store.missing(ids))
-        damaged = {block for block in here if deep and not await self._is_whole(block)}
+        on_targets = await self._storage.tier.only_on_targets(ids)
+        unchecked, damaged = await self._check_on_targets(on_targets)
+        here -= on_targets.keys()
+        damaged |= {block for block in here if deep and not await self._is_whole(block)}
         here -= damaged
         readable = here.copy()
         found = await self._survey.prove([block.id for block in blocks], asked, here=here, deep=deep)
         damaged |= {block for block in readable - here if not await self._is_whole(block)}  # no sample could be read
-        readable -= damaged
+        readable = (readable | on_targets.keys()) - damaged
         for place, block in enumerate(blocks):
             block.held |= found.holders[place]
             block.offline |= found.silent.intersection(asked[place])
             block.damaged += found.damaged[place] + (block.id in damaged)
+            block.unchecked = block.id in unchecked and not block.held
             if block.id in readable and block.redundancy.at_home:
                 block.held.add(self._config.node)
         return found
+
+    async def _check_on_targets(self, places: Mapping[BlockId, set[str]]) -> tuple[set[BlockId], set[BlockId]]:
+        """Return which of the blocks that are only on these targets cannot be checked now, and which are damaged.
+
+        The command has just updated the targets, which checks them. Only where that has failed are blocks read.
+        """
+        unchecked, damaged, absent = set[BlockId](), set[BlockId](), self._absent_targets()
+        records = self._targets.registry.records.values() if self._targets else ()
+        checked = {record.id for record in records if not record.failure} - absent
+        for block, targets in places.items():
+            try:
+                if targets <= absent:
+                    unchecked.add(block)
+                elif targets.isdisjoint(checked) and not await self._is_whole(block):
+                    damaged.add(block)
+            except DiskError:
+                unchecked.add(block)
+        return unchecked, damaged
+
+    def _absent_targets(self) -> set[str]:
+        """Return the ids of the targets that were not there when the node looked last."""
+        if (keeper := self._targets) is None:
+            return set()
+        return {one.id for one in keeper.registry.records.values() if not keeper.site(one.id).is_present}
 
     async def _is_whole(self, block: BlockId) -> bool:
         """Whether a block here can be read, and is what its id says; the store takes it out of service otherwise."""
@@ -240,9 +277,14 @@ class Verifier(Component):
                     await self._fetcher.fetch(equal[0].id, keep=repair and any(one.redundancy.at_home for one in equal))
                 except NotFoundError:
                     for block in equal:
-                        block.lost = not block.offline
+                        block.unchecked = bool(self._absent_targets())
+                        block.lost = not block.offline and not block.unchecked
                 except CapsaError:
                     return  # it may be on a node that does not answer
+                else:
+                    if repair and self._relies_on_targets and not await self._store.missing([equal[0].id]):
+                        for block in equal:
+                            block.held, block.damaged = {self._config.node}, 1
 
         sought: dict[BlockId, list[_Block]] = {}
         for block in blocks:
@@ -261,6 +303,8 @@ class Verifier(Component):
         rest: tuple[int, int] = (0, 0),
     ) -> Verified:
         part, index = rest
+        for block in blocks if self._relies_on_targets else ():
+            block.redundancy = Redundancy(0)  # the command judges the targets, each as a whole
         by_claim: defaultdict[int, list[_Block]] = defaultdict(list)
         for block in blocks:
             by_claim[block.claim].append(block)
@@ -286,4 +330,5 @@ def _find(claim: int, blocks: Sequence[_Block]) -> Finding:
         durable=copies.durable,
         wanted=copies.wanted,
         offline=copies.offline,
+        unchecked=sum(block.unchecked for block in blocks),
     )

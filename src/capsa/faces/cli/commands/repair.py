@@ -13,7 +13,8 @@ from capsa.faces.cli.output import Screen
 
 EXPLANATION: Final = (
     "Checks all copies as 'capsa verify' does, has your node make the missing ones, and waits for them. Your node also "
-    "repairs by itself; this is for when you do not want to wait. Interrupted, it leaves the rest to the node.\n\n"
+    "repairs by itself; this is for when you do not want to wait. Interrupted, it leaves the rest to the node. "
+    "Targets that are plugged in are read whole; they and this computer repair each other.\n\n"
     "Without KEY, it also renews missing claims, repairs snapshots whose lost content is stored again, and releases "
     "data that nothing needs. Data whose origin it cannot explain is released only after a week.\n\n"
     "Exit codes are those of 'capsa verify', after the repair."
@@ -36,7 +37,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Repair, and say what could not be repaired, and why."""
     report = await check(options, screen, repair=True)
-    if left := report.left - report.lost:
+    if (left := report.left - report.lost) and not report.unchecked:
         others = count_of(report.takers, "other node takes", "other nodes take")
         why = f"{others} blocks now, and {report.wanted - 1} are needed. Invite members, or have them free some space"
         if report.takers >= report.wanted - 1:

@@ -20,12 +20,15 @@ from capsa.faces.cli.keys.prompts import confirm
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.targets import show_checks, without_empty
 from capsa.faces.cli.versions import show_absent_holders, show_copies, show_unreadable
 
 EXPLANATION: Final = (
     "Asks the members now for proof that they have each block of all versions and snapshots. Copies on nodes "
     "that are offline count. "
     "With --deep, this computer and the others read every byte, which can take hours; nothing is sent.\n\n"
+    "Targets that are plugged in are checked and updated, too; --deep reads all of them. While the network has no "
+    "other node, a target that has everything is enough.\n\n"
     "Exit code 0: all copies exist. 4: some are missing; your node makes them, and 'capsa repair' at once. 5: no node "
     "has some of the blocks."
 )
@@ -45,7 +48,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Name the files that lack copies, and sum up."""
     report = await check(options, screen, deep=options.deep)
-    if report.missing > report.lost:
+    if report.left > report.lost and not report.unchecked:
         screen.note("Your node makes missing copies when it can; 'capsa repair' makes them now.")
     return finish(report, screen)
 
@@ -90,7 +93,8 @@ async def _confirm_release(context: HomeConnection) -> None:
 def finish(report: CopyReport, screen: Screen) -> Exit:
     """Print the sums; return the exit code that they mean."""
     sums = {name: count for name, count in asdict(report.verification).items() if name != "lacking"}
-    screen.document(sums | {"damaged_snapshots": [one.id[:ID_SHOWN] for one in report.damaged_snapshots]})
+    sums["damaged_snapshots"] = [one.id[:ID_SHOWN] for one in report.damaged_snapshots]
+    screen.document(without_empty(sums, "unchecked", "unchecked_targets", "needs_target"))
     for one in report.damaged_snapshots:
         folder = "" if one.unreadable else f" of {one_line(one.prefix or 'everything')}"
         screen.say(f"Snapshot {one.id[:ID_SHOWN]}{folder} ({show_moment(one.created.timestamp())}) is damaged.")
@@ -100,9 +104,16 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         (report.corrupt, "damaged copies"),
         (report.repaired, "repaired"),
         (report.lost, "lost"),
+        (report.unchecked, "could not be checked"),
         (len(report.damaged_snapshots), "damaged snapshot" + "s" * (len(report.damaged_snapshots) > 1)),
     ]
-    screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or "all copies exist"))
+    fine = "no target has all of them" if report.needs_target else "all copies exist"
+    screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or fine))
+    show_checks(report.targets, screen)
+    if report.unchecked:
+        screen.note("Some blocks may be only on a target that cannot be read now. Plug it in, and repeat the command.")
+    if report.needs_target and not report.lost:
+        screen.note("Some changes are only on this computer. Run 'capsa target sync' while a target is plugged in.")
     if report.away:
         screen.note(show_absent_holders(report.away))
     if report.unchecked_snapshots:
@@ -120,7 +131,7 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         )
     if report.lost or report.damaged_snapshots:
         return Exit.INTEGRITY
-    return Exit.FEWER_COPIES if report.left else Exit.DONE
+    return Exit.FEWER_COPIES if report.left or report.needs_target else Exit.DONE
 
 
 def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
@@ -131,7 +142,7 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
         {"key": found.key or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
     )
     shown = show_copies(copies.durable, copies.wanted, copies.offline, ())
-    shown += "" if found.lost else show_unreadable(copies.durable)
+    shown += "" if found.lost or found.unchecked else show_unreadable(copies.durable)
     damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""
     where = f" in snapshot {snapshot}" if snapshot else ""
