@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from enum import StrEnum
 from itertools import islice
 from typing import Annotated, Final
@@ -46,6 +46,8 @@ class Outcome(StrEnum):
     """Its owner asked for no copies."""
     ALONE = "alone"
     """The network has no other node."""
+    ABSENT = "absent"
+    """The network has no other node, and no target is plugged in."""
     EMPTY = "empty"
 
 
@@ -55,6 +57,8 @@ class Miss(Struct, frozen=True):
     key: str
     reason: Outcome
     snapshot: str = ""
+    target: str = ""
+    """The name of the target that lacks it; empty if the other members do."""
 
 
 class Drill(Struct, frozen=True):
@@ -75,6 +79,28 @@ class Drill(Struct, frozen=True):
     silent: tuple[str, ...] = ()
     words_checked: bool = False
     kit: str = "unknown"
+    targets: tuple[str, ...] = ()
+    """The names of the targets from which all that was tried came back."""
+    absent_targets: tuple[str, ...] = ()
+    """The names of those that could not be read, and were not tried."""
+
+
+def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[str]) -> Drill:
+    """Add the drills of targets, by their names, to that of the members, which has passed or found no other node.
+
+    Damage on any target fails the drill. A target that is behind or absent does so only if nothing else has passed.
+    """
+    order = (Outcome.LOST, Outcome.PASSED, Outcome.UNREACHABLE, Outcome.WAITING, Outcome.EMPTY)
+    drills = [members, *tried.values()]
+    chosen = next((one for outcome in order for one in drills if one.outcome is outcome), Drill(Outcome.ABSENT))
+    missed = sorted((miss for one in drills for miss in one.missed), key=lambda miss: miss.reason is not chosen.outcome)
+    return replace(
+        chosen,
+        missing=sum(one.missing for one in drills),
+        missed=tuple(missed[:NAMED_MAX]),
+        targets=tuple(name for name, one in tried.items() if one.outcome is Outcome.PASSED),
+        absent_targets=tuple(absent),
+    )
 
 
 class Sample:
@@ -181,7 +207,7 @@ class DrillHistory(Struct, frozen=True):
             return DrillHistory(passed=now)
         if drill.outcome in (Outcome.EMPTY, Outcome.NO_COPIES):
             return DrillHistory(passed=self.passed, tried=self.tried)
-        if drill.outcome is Outcome.ALONE:
+        if drill.outcome in (Outcome.ALONE, Outcome.ABSENT):
             return replace(self, tries=0)
         keys = [miss.key for miss in drill.missed if miss.reason is drill.outcome]
         files = count_of(len(keys), "file") + (" or more" if len(keys) == NAMED_MAX else "")

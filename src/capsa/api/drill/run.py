@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 import msgspec
 
 from capsa.api.drill.record import change_drills, read_drills
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.kit import check_words, try_printed_card
+from capsa.api.targets.listing import ask_targets
 from capsa.client.drill.trial import DrillOrder, Trial
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome
+from capsa.core.control.catalog import EndDrill
+from capsa.core.control.commands import Done
+from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome, with_targets
+from capsa.errors import LostConnectionError, UnreachableError
 from capsa.runtime import Lane
 
 
@@ -25,7 +30,7 @@ async def drill(
     on_miss: Callable[[Miss], None] = lambda miss: None,
     progress: Progress = ignore_progress,
 ) -> Drill:
-    """Fetch the lists of files and a sample, or `everything`, from the other members; try the kit's card, too.
+    """Fetch the lists of files and a sample, or `everything`, from the members and the targets; try the kit's card.
 
     `words` is a text with the recovery words, which are checked first: raises as `check_words`.
     """
@@ -41,14 +46,41 @@ async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill
     """Make one try, which begins with what earlier drills found lost."""
     root = connection.home.root
     history = await connection.workers.run(Lane.DISK, read_drills, root)
-    trial = Trial(connection.link, connection.owner(), lambda link: replace(connection, link=link).reader(), order)
-    done = await trial.run(history.suspects)
+    done, suspects = await _try_all(connection, order, history.suspects)
     now = connection.clock.now()
 
     def record(latest: DrillHistory) -> DrillHistory:
         overtaken = latest.problem and latest.failed != history.failed  # by a drill whose losses this one did not try
-        return latest if overtaken and done.outcome is not Outcome.LOST else latest.after(done, trial.suspects, now)
+        return latest if overtaken and done.outcome is not Outcome.LOST else latest.after(done, suspects, now)
 
     with suppress(OSError):  # a full disk is no reason to withhold the result
         await connection.workers.run(Lane.DISK, change_drills, root, record)
     return done
+
+
+async def _try_all(
+    connection: HomeConnection, order: DrillOrder, suspects: Mapping[str, int]
+) -> tuple[Drill, dict[str, int]]:
+    """Try the members, then each target by itself, so that none hides what another lacks; return the new suspects, too.
+
+    While the members have not passed, the node tries each hour, and would read the targets as often.
+    """
+    new_trial = partial(
+        Trial, connection.link, connection.owner(), lambda link: replace(connection, link=link).reader()
+    )
+    trial = new_trial(order)
+    members, lost = await trial.run(suspects), trial.suspects
+    if members.outcome not in (Outcome.PASSED, Outcome.ALONE) or not (lines := await ask_targets(connection)):
+        return members, lost
+    tried, absent = dict[str, Drill](), list[str]()
+    for line in lines:
+        trial = new_trial(msgspec.structs.replace(order, proven=None), line)
+        try:
+            tried[line.name] = await trial.run(suspects)
+        except LostConnectionError:
+            raise
+        except UnreachableError:
+            absent.append(line.name)
+        lost |= trial.suspects
+    await connection.link.ask(EndDrill(), Done)
+    return with_targets(members, tried, absent), lost

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from msgspec import Struct
@@ -13,7 +14,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll, HeardElsewhere, HearElsewhere
 from capsa.core.ids import BlockId, NetworkId, NodeId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
@@ -85,11 +86,16 @@ async def _count_keys(contents: CurrentContents) -> int:
     return count
 
 
-async def hear_elsewhere(link: HomeLink, network: NetworkId) -> tuple[HeardElsewhere, list[Head]]:
-    """Have the other nodes send the owner's heads, as to a new computer; return who answered, and the heads."""
-    reply = first = await link.ask(HearElsewhere(), HeardElsewhere)
+async def hear_elsewhere(
+    link: HomeLink, network: NetworkId, question: Callable[[bytes], Message] = HearElsewhere
+) -> tuple[HeardElsewhere, list[Head]]:
+    """Have the other nodes send the owner's heads, as to a new computer; return who answered, and the heads.
+
+    `question` makes the request for the heads after a device.
+    """
+    reply = first = await link.ask(question(b""), HeardElsewhere)
     heads = list(reply.heads)
     while reply.last:
-        reply = await link.ask(HearElsewhere(reply.last), HeardElsewhere)
+        reply = await link.ask(question(reply.last), HeardElsewhere)
         heads += reply.heads
     return first, [Head.parse(signed, network) for signed in heads]

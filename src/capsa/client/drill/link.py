@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.client.link import HomeLink
 from capsa.core.catalog.heads import Head, keep
-from capsa.core.control.catalog import DeviceReport, FetchElsewhere, Gather, Gathered, TellDevice
+from capsa.core.control.catalog import DeviceReport, FetchElsewhere, FetchFromTarget, Gather, Gathered, TellDevice
 from capsa.core.control.commands import Heads
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Got, Message
@@ -26,17 +26,25 @@ class DrillLink(HomeLink):
     """Stands for the node of a new computer. It passes on only questions that change nothing.
 
     A block counts once it has come from another node, and is added to `proven`. After that, the home's copy will do,
-    which has the same bytes. With `at_home`, it does from the start.
+    which has the same bytes. With `at_home`, it does from the start. With the id of a `target`, that target takes the
+    place of the other nodes.
     """
 
     def __init__(
-        self, link: HomeLink, proven: set[bytes] | None = None, turn: Turn = nullcontext, *, at_home: bool = False
+        self,
+        link: HomeLink,
+        proven: set[bytes] | None = None,
+        turn: Turn = nullcontext,
+        *,
+        at_home: bool = False,
+        target: str = "",
     ) -> None:
         super().__init__(_no_session)
         self._link = link
         self._proven = proven
         self._turn = turn
         self._at_home = at_home
+        self._target = target
         self.heads: Sequence[Head] = ()
         """Those that the new computer would know."""
         self.missing: dict[BlockId, bool] = {}
@@ -56,8 +64,9 @@ class DrillLink(HomeLink):
     async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
         if self._at_home or block in (self._proven or ()):
             return await self._link.fetch(block, size)
+        request = FetchFromTarget(self._target, block) if self._target else FetchElsewhere(block, size)
         async with self._turn():
-            _, found, _ = await self._link.call(FetchElsewhere(block, size), Got)
+            _, found, _ = await self._link.call(request, Got)
         if self._proven is not None:
             self._proven.add(block)
         return found

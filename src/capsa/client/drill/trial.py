@@ -1,4 +1,4 @@
-"""Try a recovery: read the catalog, the snapshots and files from the other members, and note what does not come."""
+"""Try a recovery: read the catalog, the snapshots and files from the members or a target; note what is missing."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import nullcontext
+from functools import partial
 from itertools import chain, islice
 from typing import Final, TypeAlias
 
@@ -27,12 +28,15 @@ from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.control.catalog import DeviceReport, TellDevice
+from capsa.core.control.catalog import DeviceReport, HearElsewhere, HearTarget, TellDevice
 from capsa.core.control.status import Unfinished, UnfinishedReply
+from capsa.core.control.targets import TargetLine
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import CHUNK_SIZE, Kind, Root
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, format_id
+from capsa.core.messages import Message
+from capsa.core.targets.state import state_key
 from capsa.core.text.times import rfc3339
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import in_parallel
@@ -59,18 +63,29 @@ class DrillOrder(Struct, frozen=True):
 
 
 class Trial:
-    """One try. `reader_on` returns a reader of files that takes its blocks from a link."""
+    """One try, from the other members or else from one `target`.
+
+    `reader_on` returns a reader of files that takes its blocks from a link.
+    """
 
     def __init__(
-        self, link: HomeLink, owner: Owner, reader_on: Callable[[HomeLink], FileReader], order: DrillOrder
+        self,
+        link: HomeLink,
+        owner: Owner,
+        reader_on: Callable[[HomeLink], FileReader],
+        order: DrillOrder,
+        target: TargetLine | None = None,
     ) -> None:
         self._link = link
         self._owner = replace(owner, device=_NEW_COMPUTER)
+        self._device = owner.device
+        self._target = target
         self._order = order
         self._proven = set() if order.proven is None else order.proven
         self._home = DrillLink(link, at_home=True)
-        self._others = DrillLink(link, self._proven, order.turn)
-        self._reader = reader_on(self._others if order.size else DrillLink(link))  # all blocks are too many to note
+        elsewhere = partial(DrillLink, link, target=target.id if target else "")
+        self._others = elsewhere(self._proven, order.turn)
+        self._reader = reader_on(self._others if order.size else elsewhere())  # all blocks are too many to note
         self._large, self._looking = asyncio.Lock(), asyncio.Lock()
         self._home_pages = LastingPages()
         self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
@@ -81,9 +96,13 @@ class Trial:
         """Where the first lost files failed, as `Sample` takes them."""
 
     async def run(self, suspects: Mapping[str, int]) -> Drill:
-        """Return what came back; raises only what the link to the home's node does."""
+        """Return what came back; raises what the link to the home's node does, and if the target cannot be read."""
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
-        heard, self._others.heads = await hear_elsewhere(self._link, self._owner.network)
+        question: Callable[[bytes], Message] = HearElsewhere
+        if target := self._target:  # the owner's other computers need not use it
+            question = partial(HearTarget, target.id, state_key(self._owner.keys))
+            known = [head for head in known if head.device in {self._device, *(mark.device for mark in target.heads)}]
+        heard, self._others.heads = await hear_elsewhere(self._link, self._owner.network, question)
         silent = tuple(node.name or format_id(node.node)[:12] for node in heard.silent)
         if heard.answered:
             try:
@@ -106,6 +125,7 @@ class Trial:
         return Drill(outcome, self._stored, self._files, self._size, snapshots, self._missing, tuple(missed), silent)
 
     def _miss(self, miss: Miss) -> None:
+        miss = replace(miss, target=self._target.name) if self._target else miss
         self._missing += 1
         if len(self._missed[miss.reason]) < NAMED_MAX:
             self._missed[miss.reason].append(miss)
@@ -123,7 +143,13 @@ class Trial:
         )
         if not behind and not there.partial:
             return there
-        if there.gaps or not behind:
+        if self._target and not there.gaps:
+            has_all_states = all(
+                any(head.device == mark.device and head.sequence >= mark.sequence for head in came)
+                for mark in self._target.heads
+            )
+            reason = Outcome.WAITING if has_all_states else Outcome.LOST
+        elif there.gaps or not behind:
             reason = await self._why(lost=all(self._others.missing.values()))
         else:
             reason = Outcome.WAITING if all_answered else Outcome.UNREACHABLE
@@ -141,6 +167,8 @@ class Trial:
         """Return why pages of a list did not come. While anything waits for its first copy, they may be among that."""
         if not lost:
             return Outcome.UNREACHABLE
+        if self._target:  # its state is written after all that it names
+            return Outcome.LOST
         short = (await self._link.ask(Unfinished(), UnfinishedReply)).short
         return Outcome.WAITING if any(line.durable == 1 for line in short) else Outcome.LOST
 
@@ -149,7 +177,7 @@ class Trial:
         sample = None if size is None else Sample(self._order.seed, size, suspects)
         async for version, source in self._versions(there):
             self._stored += not version.is_folder_metadata
-            if not version.copies:
+            if not version.copies and not self._target:
                 if not version.is_folder_metadata:
                     self._miss(Miss(version.key, Outcome.NO_COPIES, self._snapshots.get(source, "")))
             elif sample is None:
@@ -183,7 +211,7 @@ class Trial:
         version, source, parts = piece
         sink = _Discard()
         reason = await self._fetch(version, parts, sink)
-        if reason is Outcome.LOST:
+        if reason is Outcome.LOST and not self._target:
             [copies] = await ask_copies(self._link, [version], home=self._owner.device, prove=False)
             waits = copies.durable == 1 and not copies.offloaded
             reason = Outcome.WAITING if waits else await self._fetch(version, parts, sink)  # copies may have just come

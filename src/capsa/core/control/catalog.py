@@ -139,6 +139,32 @@ class FetchElsewhere(Message, frozen=True, array_like=True):
     size: Count = 0
 
 
+class HearTarget(Message, frozen=True, array_like=True):
+    """Read the heads in a target's newest states with the owner's `state_key`. The reply is `HeardElsewhere`."""
+
+    code = 310
+    target: Text
+    key: Id
+    after: Blob = b""
+
+    def __repr__(self) -> str:
+        return "HearTarget()"
+
+
+class FetchFromTarget(Message, frozen=True, array_like=True):
+    """Return a block from this target alone, and do not keep it. The reply is `Got`."""
+
+    code = 311
+    target: Text
+    id: Id
+
+
+class EndDrill(Message, frozen=True, array_like=True):
+    """Delete the indexes that `FetchFromTarget` has built. The reply is `Done`."""
+
+    code = 312
+
+
 class FindOldHeads(Message, frozen=True, array_like=True):
     """Ask these `nodes`, by default all, as `GetOldHeads` does. The reply is `OldHeads`, of all together."""
 

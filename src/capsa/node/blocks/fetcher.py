@@ -207,7 +207,9 @@ class Fetcher(Component):
                     group.create_task(get(block))
         return left
 
-    async def fetch_remote(self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None) -> Buffer:
+    async def fetch_remote(
+        self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None, or_targets: bool = True
+    ) -> Buffer:
         """Return the block's bytes from another node (if given, one `among` these) or a target; raises as `fetch`."""
         without = set[NodeId]()
         with self._state.copies.asking() as asking:
@@ -216,7 +218,7 @@ class Fetcher(Component):
             if self.on_lacking is not None and among is None:  # a drill reports by the counts that it began with
                 with suppress(DiskError, NoSpaceError):  # the next audit finds the loss again
                     await self.on_lacking({node: {block} for node in sorted(without)}, asking)
-        if (found := await self.read_targets(block)) is not None:
+        if or_targets and (found := await self.read_targets(block)) is not None:
             return found
         silent = len(set(self._members.others()) - without)
         if silent:

@@ -94,14 +94,14 @@ class CatalogHandlers(Component):
     async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
         if not self.head_lock.is_held:
             await self._publish_undecided()
-        heads, last = _fitting([head for head in self._members.own_heads() if head.device > message.after])
+        heads, last = fitting_heads([head for head in self._members.own_heads() if head.device > message.after])
         return c.HeadsReply(tuple(head.signed for head in heads), last), ()
 
     async def _take_head_lock(self, session: Session, message: c.TakeHeadLock, payload: memoryview) -> Answer:
         await self.head_lock.take(session)
         await self._gossiper.catch_up()
         await self._publish_undecided()
-        heads, last = _fitting(self._members.own_heads())
+        heads, last = fitting_heads(self._members.own_heads())
         device = self._members.chain.own.device
         floor, key = self._members.floor(device), _SEQUENCE
         if device != self._config.node:
@@ -195,7 +195,7 @@ class CatalogHandlers(Component):
         answered = {self._members.roster.owner_of(node) for node in asked} - {None}
         others = {self._members.roster.owner_of(node) for node in self._members.others()} - {None, self._config.owner}
         known = {head.device: complete for head, complete in self._members.own_newest()}
-        newest, last = _fitting([head for head, _ in self._members.own_newest() if head.device > message.after])
+        newest, last = fitting_heads([head for head, _ in self._members.own_newest() if head.device > message.after])
         behind = self._members.behind()
         return h.HeardAll(
             tuple(sorted(owner for owner in answered if owner)),
@@ -210,7 +210,7 @@ class CatalogHandlers(Component):
 
     async def _hear_elsewhere(self, session: Session, message: h.HearElsewhere, payload: memoryview) -> Answer:
         answered, came = await self._gossiper.ask_for_own_heads()
-        heads, last = _fitting(keep(head for head in came if head.device > message.after))
+        heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         silent = name_nodes(self._members, set(self._members.others()) - answered)
         return h.HeardElsewhere(len(answered), silent, tuple(head.signed for head in heads), last), ()
 
@@ -247,7 +247,7 @@ class CatalogHandlers(Component):
         return Head.parse(signed, self._config.network)
 
 
-def _fitting(heads: Sequence[Head]) -> tuple[Sequence[Head], bytes]:
+def fitting_heads(heads: Sequence[Head]) -> tuple[Sequence[Head], bytes]:
     """Return the first heads that fit into a reply; if there are more, also the last one's device.
 
     All of one device, of which there are a few at the most, are in one answer.

@@ -34,6 +34,7 @@ from capsa.node.control.members import MemberHandlers
 from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
+from capsa.node.control.target_drill import TargetDrillHandlers
 from capsa.node.control.targets import TargetHandlers
 from capsa.node.control.verification import Verifier
 from capsa.node.control.visits import VisitHandlers
@@ -119,6 +120,7 @@ class CommandHandlers(Component):
             **Verifier(context, peers, replication, targets).handlers,
             **VisitHandlers(context, peers).handlers,
             **(self._targets.handlers if self._targets else {}),
+            **(TargetDrillHandlers(context, targets).handlers if targets else {}),
             **peers.publications.handlers,
             **(peers.mapper.handlers if peers.mapper else {}),
             **maintenance.collector.handlers,
@@ -191,7 +193,8 @@ class CommandHandlers(Component):
     async def _fetch_elsewhere(self, session: Session, message: FetchElsewhere, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):
             near = set(self._peers.links.within_reach())  # else each block would wait for the nodes that are off
-            return Got(), (await self._fetcher.fetch_remote(BlockId(message.id), message.size, among=near),)
+            found = await self._fetcher.fetch_remote(BlockId(message.id), message.size, among=near, or_targets=False)
+            return Got(), (found,)
 
     async def _fetch_online(self, session: Session, message: FetchOnline, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):

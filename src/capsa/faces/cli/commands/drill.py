@@ -6,11 +6,11 @@ import sys
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from capsa.api.drill.run import drill
 from capsa.core.drill import Drill, Miss, Outcome
-from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import read_text
@@ -19,13 +19,15 @@ from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, is_terminal, one_line
 from capsa.faces.cli.runner import run
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.targets import without_empty
 
 EXPLANATION: Final = (
     "Fetches your lists of files, your snapshots and a random sample of at most 200 MB from the other members, as a "
-    "new computer would, and checks them. Copies on this computer do not count, and nothing is kept. At a terminal "
+    "new computer would, and checks them. Then it does the same with each target that is plugged in. "
+    "Copies on this computer do not count, and nothing is kept. At a terminal "
     "it asks for your printed recovery words. Your node drills by itself once a month.\n\n"
     "Exit code 0: all came back. 4: some files still wait for copies. 5: some are lost or damaged. 6: computers "
-    "that may have them are off."
+    "that may have them are off, or there are only targets and none is plugged in."
 )
 EXAMPLES: Final = (
     ("capsa drill", "try a sample"),
@@ -38,7 +40,17 @@ _REASONS: Final = {
     Outcome.WAITING: "only on this computer so far",
     Outcome.NO_COPIES: "stored without copies",
 }
+_TARGET_REASONS: Final = {
+    Outcome.LOST: "lost or damaged on {}",
+    Outcome.UNREACHABLE: "could not be read from {}",
+    Outcome.WAITING: "not on {} yet",
+}
+_TARGET_ENDS: Final = {
+    Outcome.WAITING: "No target that is plugged in has everything. Run 'capsa target sync', then drill again.",
+    Outcome.UNREACHABLE: "The drill cannot tell now. Check that the target is connected, and repeat the drill.",
+}
 _ENDS: Final = {
+    Outcome.ABSENT: (Exit.UNREACHABLE, "The drill cannot tell now. Plug in a target, and repeat the drill."),
     Outcome.PASSED: (Exit.DONE, "The drill passed."),
     Outcome.EMPTY: (Exit.DONE, "Nothing is stored yet, so there is nothing to try."),
     Outcome.ALONE: (Exit.UNREACHABLE, "No other computer is in your network, so nothing would come back."),
@@ -67,17 +79,23 @@ def main(options: Namespace, screen: Screen) -> Exit:
     if words is None and not options.json and is_terminal(sys.stdin) and somebody_is_there():
         words = ask_words("Type the 24 recovery words from your paper, or press Enter to skip: ").strip() or None
     done = run(_drill(options, screen, words))
-    screen.document({name: value for name, value in asdict(done).items() if name != "missed"})
+    screen.document(without_empty(asdict(replace(done, missed=())), "missed", "targets", "absent_targets"))
     if done.files:
         lists = f", and the lists of {count_of(done.snapshots, 'snapshot')}" if done.snapshots else ""
         screen.say(f"{done.files:,} of {count_of(done.stored, 'file')} fetched ({show_size(done.size)}){lists}.")
+    if done.targets:
+        screen.say(one_line(f"A new computer could recover from {join(done.targets)} with your recovery words alone."))
+    if done.absent_targets:
+        screen.note(one_line(f"Not tried, since not plugged in or not readable: {join(done.absent_targets)}."))
     if done.words_checked:
         screen.say("Your recovery words are right.")
     if done.outcome is Outcome.UNREACHABLE and done.silent:
         screen.note(f"No answer from {one_line(', '.join(done.silent))}.")
-    if done.kit in _KITS and done.outcome is not Outcome.ALONE:
+    if done.kit in _KITS and done.outcome not in (Outcome.ALONE, Outcome.ABSENT):
         screen.note(_KITS[done.kit])
     code, sentence = _ENDS[done.outcome]
+    if any(miss.target for miss in done.missed):
+        sentence = _TARGET_ENDS.get(done.outcome, sentence)
     (screen.note if code else screen.say)(sentence)
     return code
 
@@ -86,9 +104,10 @@ async def _drill(options: Namespace, screen: Screen, words: str | None) -> Drill
     with Progress(screen, "drill") as progress:
 
         def show(miss: Miss) -> None:
-            screen.document(miss)
+            screen.document(without_empty(asdict(miss), "target"))
+            reason = _TARGET_REASONS[miss.reason].format(miss.target) if miss.target else _REASONS[miss.reason]
             where = f" in the snapshot {miss.snapshot}" if miss.snapshot else ""
-            screen.say(one_line(f"{miss.key or 'the list of files'}{where}: {_REASONS[miss.reason]}"))
+            screen.say(one_line(f"{miss.key or 'the list of files'}{where}: {reason}"))
 
         async with at_home(options, keys=True, members=True) as context:
             return await drill(context, everything=options.all, words=words, on_miss=show, progress=progress)

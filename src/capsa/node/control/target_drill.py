@@ -1,0 +1,64 @@
+"""Read a target for a drill as a new computer would: with the owner's key, and an index built from the target alone."""
+
+from __future__ import annotations
+
+from capsa.core.bucket.objects import short_id
+from capsa.core.catalog.heads import Head, keep
+from capsa.core.control import catalog as h
+from capsa.core.control.commands import Done
+from capsa.core.ids import BlockId
+from capsa.core.messages import Got
+from capsa.errors import CapsaError, NotFoundError, UnreachableError
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.control.catalog import fitting_heads
+from capsa.node.targets.keeper import TargetKeeper
+from capsa.node.targets.site import Site
+from capsa.stores.targets.contents import list_states, read_newest_state
+
+
+class TargetDrillHandlers(Component):
+    """Writes nothing to a target. One that cannot be read now raises `UnreachableError`, as a member that is off."""
+
+    def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
+        super().__init__(context)
+        self._context = context
+        self._keeper = keeper
+        self._sites: dict[str, Site] = {}
+        self.handlers: Handlers = {h.HearTarget: self._hear, h.FetchFromTarget: self._fetch, h.EndDrill: self._end}
+
+    def _site(self, target: str) -> Site:
+        keeper = self._keeper
+        address = keeper.site(target).address
+        if target not in self._sites:
+            self._sites[target] = Site(self._context, keeper.places, keeper.spawn, target, address, suffix=".drill")
+        self._sites[target].move_to(address)
+        return self._sites[target]
+
+    async def _hear(self, session: Session, message: h.HearTarget, payload: memoryview) -> Answer:
+        site, came = self._site(message.target), list[Head]()
+        try:
+            await site.forget()  # a drill that was interrupted has left its index
+            await site.locate()
+            for names in (await list_states(site.requests)).values():
+                if newest := await read_newest_state(site.requests, names, message.key):
+                    came += [Head.parse(signed, self._config.network) for signed in newest[1].heads]
+        except CapsaError as error:
+            raise UnreachableError(error.message, error.hint) from None
+        heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
+        return h.HeardElsewhere(1, (), tuple(head.signed for head in heads), last), ()
+
+    async def _fetch(self, session: Session, message: h.FetchFromTarget, payload: memoryview) -> Answer:
+        try:
+            data = await self._site(message.target).read(BlockId(message.id), short_id(self._config.node))
+        except CapsaError as error:
+            raise UnreachableError(error.message, error.hint) from None
+        if data is None:
+            raise NotFoundError("The target lacks a block that is needed.")
+        return Got(), (data,)
+
+    async def _end(self, session: Session, message: h.EndDrill, payload: memoryview) -> Answer:
+        for site in list(self._sites.values()):
+            await site.forget()
+        return Done(), ()
