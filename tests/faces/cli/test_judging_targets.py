@@ -1,0 +1,318 @@
+"""What the commands that judge copies say and repair on a computer with a target."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from contextlib import contextmanager
+
+import pytest
+
+from capsa import Client, create_home
+from capsa.api.backup import pipeline
+from capsa.api.drill.record import read_drills
+from capsa.api.drill.unattended import UnattendedDrill
+from capsa.api.home.connection import connect_home
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.members.loss import foresee
+from capsa.api.schedule.run import keep_folder
+from capsa.api.targets import addresses
+from capsa.core.drill import Outcome
+from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
+from capsa.faces.cli import main
+from tests.faces.cli.inprocess import Capsa, run_well
+from tests.faces.cli.networks import start, until_alive
+from tests.node.network import noise
+
+pytestmark = pytest.mark.full
+FILM = noise(300_000)
+
+
+class Computer(Capsa):
+    """The only computer of a network, with a folder `docs` and a disk `usb`."""
+
+    def __init__(self, folder, capsys):
+        super().__init__(folder / "home", capsys)
+        self.docs, self.usb = folder / "docs", folder / "usb"
+        self.phrase = create_home(self.home, name="Ann", copies=1).phrase
+        self.usb.mkdir()
+        self.docs.mkdir()
+        (self.docs / "film").write_bytes(FILM)
+        (self.docs / "note").write_text("one")
+
+    def back_up(self, *options):
+        assert self("backup", str(self.docs), "--to", str(self.usb), *options)[0] == 0, self.stderr
+
+    def back_up_unplugged(self):
+        (self.docs / "note").write_text("a second one")
+        with self.unplugged():
+            assert self("backup", str(self.docs))[0] == 4
+
+    def last(self, *words):
+        code, documents = self(*words)
+        return code, documents[-1]
+
+    def text(self, *words):
+        """What a person reads, in one line."""
+        main(["--home", str(self.home), *words])
+        return " ".join(" ".join(self._capsys.readouterr()).split())
+
+    def call(self, work):
+        async def connected():
+            async with connect_home(self.home, unlock=unlock_with(None)) as connection:
+                return await work(connection)
+
+        return asyncio.run(connected())
+
+    @contextmanager
+    def unplugged(self):
+        away = self.usb.rename(self.usb.with_name("away"))
+        yield
+        away.rename(self.usb)
+
+    def restored_film(self):
+        out = self.docs.with_name("out")
+        assert self("get", "docs/film", "-o", str(out))[0] == 0, self.stderr
+        return out.read_bytes()
+
+
+@pytest.fixture
+def ann(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(addresses, "disk_of", lambda path: path.name == "usb")
+    return Computer(tmp_path, capsys)
+
+
+def largest_segment(folder):
+    found = (path for path in folder.rglob("*") if path.parent.name == "segments")
+    return max(found, key=lambda path: path.stat().st_size)
+
+
+def rot(folder):
+    """Change a byte of the film, but neither the size nor the time of its file."""
+    path = largest_segment(folder)
+    before, data = path.stat(), bytearray(path.read_bytes())
+    data[len(FILM) // 2] ^= 1
+    path.write_bytes(data)
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+def delete(folder):
+    largest_segment(folder).unlink()
+
+
+def truncate(folder):
+    os.truncate(largest_segment(folder), len(FILM) // 2)
+
+
+# --- verify and repair
+
+
+@pytest.mark.gate
+def test_a_target_that_has_everything_is_enough_for_verify(ann):
+    ann.back_up()
+    code, [sums] = ann("verify")
+    assert (code, sums["files"], sums["missing"]) == (0, 2, 0)
+    with ann.unplugged():
+        code, [sums] = ann("verify")
+    assert (code, sums["unchecked_targets"], "unchecked" in sums) == (0, ["usb"], False)
+
+
+def test_verify_asks_for_a_target_that_is_behind_and_updates_it_when_it_is_back(ann):
+    ann.back_up()
+    ann.back_up_unplugged()
+    with ann.unplugged():
+        code, [sums] = ann("verify")
+        assert (code, sums["needs_target"]) == (4, True)
+        with Client(ann.home) as client:
+            found = client.verify()
+        assert (found.needs_target, found.unchecked_targets) == (True, ("usb",))
+    assert ann("verify")[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("damage", "command"), [(delete, "verify"), (truncate, "verify"), (rot, "verify --deep"), (rot, "repair")]
+)
+def test_a_damaged_target_is_repaired_from_the_local_store(ann, damage, command):
+    ann.back_up()
+    damage(ann.usb)
+    code, sums = ann.last(*command.split())
+    assert (code, sums["lost"]) == (0, 0)
+    assert sums["corrupt"] == sums["repaired"] > 0
+    assert ann.last("drill")[1]["outcome"] == "passed"
+
+
+@pytest.mark.parametrize("command", ["verify --deep", "repair"])
+def test_the_local_store_is_repaired_from_a_target(ann, command):
+    ann.back_up()
+    rot(ann.home / "store")
+    code, sums = ann.last(*command.split())
+    assert (code, sums["lost"], sums["repaired"] > 0) == (0, 0, True)
+    with ann.unplugged():
+        assert ann.restored_film() == FILM
+
+
+def test_a_damaged_local_block_is_not_lost_while_the_target_is_absent(ann):
+    ann.back_up()
+    rot(ann.home / "store")
+    with ann.unplugged():
+        code, sums = ann.last("verify", "--deep")
+    assert (code, sums["lost"], sums["damaged_snapshots"], sums["unchecked"] > 0) == (4, 0, [], True)
+    assert ann("repair")[0] == 0
+    assert ann.last("status")[1]["files"]["safety"] == "safe"
+
+
+@pytest.mark.parametrize("is_recovered", [False, True])
+def test_blocks_that_are_only_on_an_absent_target_could_not_be_checked(ann, tmp_path, is_recovered):
+    ann.back_up("--local-copy", "no")
+    if is_recovered:
+        (words := tmp_path / "words").write_text(ann.phrase)
+        ann.home = tmp_path / "new"
+        options = ["--phrase-file", str(words), "--no-passphrase", "--replaces", "Ann"]
+        assert ann("recover", "--from", str(ann.usb), *options)[0] == 0
+        assert ann("verify")[0] == 0
+    with ann.unplugged():
+        for command in ("verify", "verify --deep", "repair"):
+            code, [sums] = ann(*command.split())
+            assert (code, sums["unchecked"], sums["missing"], sums["corrupt"], sums["lost"]) == (0, 1, 0, 0, 0)
+    code, [sums] = ann("verify", "--deep")
+    assert (code, "unchecked" in sums) == (0, False)
+    assert ann("drill")[0] == 0
+
+
+@pytest.mark.parametrize(("damage", "command"), [(rot, "verify --deep"), (truncate, "verify")])
+def test_a_block_that_is_damaged_on_its_only_target_is_lost_until_the_next_backup(ann, damage, command):
+    ann.back_up("--local-copy", "no")
+    damage(ann.usb)
+    code, documents = ann(*command.split())
+    assert code == 5
+    assert "docs/film" in [one.get("key") for one in documents if one["lost"]]
+    ann.back_up("--local-copy", "no")
+    code, sums = ann.last("verify", "--deep")
+    assert (code, sums["damaged_snapshots"]) == (0, [])
+    assert ann.restored_film() == FILM
+
+
+# --- drill
+
+
+@pytest.mark.gate
+def test_a_drill_recovers_from_the_target_and_not_from_the_local_store(ann):
+    ann.back_up()
+    code, [done] = ann("drill")
+    assert (code, done["files"], done["snapshots"], done["targets"]) == (0, 2, 1, ["usb"])
+    assert not [path for path in ann.home.glob("targets/*.drill/**/*") if path.is_file()]
+    rot(ann.usb)
+    code, documents = ann("drill")
+    assert code == 5
+    assert {"key": "docs/film", "reason": "lost", "target": "usb"}.items() <= documents[0].items()
+
+
+@pytest.mark.parametrize("damaged", ["states/*", "*/segments/*"])
+def test_a_drill_fails_if_the_newest_state_or_the_catalog_is_unreadable_on_the_target(ann, damaged):
+    ann.back_up()
+    for path in ann.usb.glob(f"capsa-target/*/{damaged}"):
+        path.write_bytes(bytes(path.stat().st_size))
+    code, done = ann.last("drill")
+    assert (code, done["outcome"]) == (5, "lost")
+    assert ann("repair")[0] == 0
+    assert ann("drill")[0] == 0
+
+
+def test_a_drill_names_what_a_target_does_not_have_yet(ann):
+    ann.back_up()
+    ann.back_up_unplugged()
+    code, documents = ann("drill")
+    assert (code, {one["key"] for one in documents[:-1]}) == (4, {"", "docs/note"})
+
+
+def test_an_absent_disk_is_no_failed_drill(ann):
+    def unattended():
+        return ann.call(lambda connection: UnattendedDrill(connection, 10**6, 1.0, lambda: False).try_once()).outcome
+
+    ann.back_up()
+    with ann.unplugged():
+        assert unattended() is Outcome.ABSENT
+        assert ann("drill")[0] == 6
+    history = read_drills(ann.home)
+    assert (history.problem, history.passed, history.tries) == ("", 0, 0)
+    assert unattended() is Outcome.PASSED
+    assert read_drills(ann.home).passed
+
+
+def test_a_target_does_not_hide_what_the_members_lack(ann, tmp_path):
+    ben = tmp_path / "ben"
+    with start(ann.home):
+        run_well(ben, "join", "--name", "Ben", stdin=run_well(ann.home, "invite").last["invite"].encode())
+        with start(ben):
+            until_alive(ann.home, 2)
+            ann.back_up()
+            code, [done] = ann("drill")
+            assert (code, done["targets"]) == (0, ["usb"])
+        rot(ben / "store")
+        with start(ben, capacity="0"):
+            until_alive(ann.home, 2)
+            code, documents = ann("drill")
+            assert code in (4, 5)  # the node may have learnt of the damage already
+            assert "docs/film" in [one.get("key") for one in documents if "target" not in one]
+
+
+# --- what the other commands say
+
+
+def test_snapshots_are_complete_once_a_target_has_them(ann):
+    assert ann.last("backup", str(ann.docs), "--to", str(ann.usb))[1]["snapshot"]["complete"]
+    ann.back_up_unplugged()
+    assert [one["complete"] for one in ann("snapshots")[1]] == [True, False]
+
+
+def test_commands_name_the_target_in_place_of_missing_copies(ann):
+    ann.back_up("--local-copy", "no")
+    assert "this disk only" not in (doctor := ann.text("doctor"))
+    assert "your backups go to usb" in doctor
+    info = ann.text("info", "docs/film")
+    assert ("on the target usb" in info, "no local copy of 1 block" in info, "wanted" in info) == (True, True, False)
+    assert ann.last("du")[1]["targets"]["usb"] > len(FILM)
+    assert "and targets keep removed files" in ann.text("bin", "empty", "--yes")
+    ann.back_up_unplugged()
+    assert "copies none on other computers" in ann.text("status")
+    assert "targets" not in ann.last("info", "docs/note")[1]
+    assert ann("put", str(ann.docs / "note"), "--as", "single")[0] == 4
+
+
+def test_a_target_on_the_same_disk_counts_for_nothing(ann, monkeypatch):
+    monkeypatch.setattr(addresses, "disk_of", lambda path: 1)
+    ann.back_up()
+    assert not ann.last("snapshots")[1]["complete"]
+    assert "this disk only" in ann.text("doctor")
+    assert ann("wait", "--timeout", "1s")[0] == 4
+    assert ann.call(lambda connection: foresee(connection, {connection.home.node})).lost == 2
+
+
+def test_wait_ends_when_a_target_has_the_files(ann):
+    ann.back_up()
+    ann.back_up_unplugged()
+    with ann.unplugged():
+        assert ann("wait", "docs/film")[0] == 0
+        assert ann("wait", "docs/note", "--timeout", "1s")[0] == 4
+        assert ann("wait", "--timeout", "1s")[0] == 4
+    assert ann("wait") == (0, [{"short": 0}])
+    assert ann.last("status")[1]["files"]["safety"] == "safe"
+
+
+def test_losing_this_computer_loses_only_what_no_target_has(ann):
+    ann.back_up()
+    assert ann.call(lambda connection: foresee(connection, {connection.home.node})).safe
+    ann.back_up_unplugged()
+    loss = ann.call(lambda connection: foresee(connection, {connection.home.node}))
+    assert (loss.lost, "docs/film" in loss.names) == (1, False)
+
+
+def test_a_scheduled_backup_waits_for_no_copies_and_raises_no_alarm(ann, monkeypatch):
+    ann.back_up()
+    (ann.docs / "note").write_text("a second one")
+    monkeypatch.setattr(pipeline, "wait_for_copies", lambda *_, **__: pytest.fail("it waits"))
+    order = RunOrder(str(ann.home), FolderRule(str(ann.docs), "docs"), FolderHistory(), 0.0, snapshot=True)
+    done = ann.call(lambda connection: keep_folder(connection, order))
+    assert (done.snapshot, done.problem, done.failed) == (True, "", 0)
+    status = ann.last("status")[1]
+    assert (status["health"], status["reasons"]) == ("ok", [])
