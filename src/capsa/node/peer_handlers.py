@@ -273,9 +273,9 @@ class PeerHandlers(Component):
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
+        held = await self._held(asked)
         for item in part.items:
             self._unclaimed.note_claimed(item.claim, part.owner)
-        held = await self._held(asked)
         missing = tuple([index for index in message.indexes if part.ids[index] not in held])
         promised = [block for block in asked if block in held]
         self._limits.claimed(part, self._owner_of(session), [block for block in asked if block not in held])

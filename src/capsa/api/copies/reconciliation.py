@@ -64,7 +64,7 @@ async def _add_targets(connection: HomeConnection, report: CopyReport, targets: 
         corrupt=report.corrupt + rewritten,
         repaired=report.repaired + rewritten + restored,
         targets=tuple(targets),
-        needs_target=bool(sole) and not any(line.is_current for line in sole),
+        needs_target=bool(sole) and not any(line.is_current and not line.lacks for line in sole),
     )
 
 

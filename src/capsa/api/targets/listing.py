@@ -115,7 +115,7 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
 def lacking_snapshots(
     connection: HomeConnection, line: TargetLine, snapshots: Sequence[StoredSnapshot]
 ) -> tuple[str, ...]:
-    """Return the ids of those snapshots that this computer made after a target's last update."""
+    """Return the ids of those snapshots that a target lacks: mostly those that were made after its last update."""
     home = connection.home.node
     had = max((mark.sequence for mark in line.heads if mark.device == home), default=0)
     later = (one for one in snapshots if one.entry.dot.device == home and one.entry.dot.sequence > had)

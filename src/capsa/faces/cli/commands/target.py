@@ -36,7 +36,7 @@ EXPLANATION: Final = (
 )
 EXAMPLES: Final = (
     ("capsa target add /media/usb --name USB-1", "copy all your files to a disk, now and with each backup"),
-    ("capsa target add s3://backups/ann --endpoint https://s3.example.net --credentials key.txt", "or to a bucket"),
+    ("capsa target add s3://backups/ann --region eu-west-1 --credentials key", "or to a bucket"),
     ("capsa target list", "see what each target has"),
     ("capsa target sync --check", "read everything on them, and repair what is damaged"),
     ("capsa target import /media/usb", "at a friend's computer: take your copies from the disk"),
