@@ -146,7 +146,7 @@ def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
         return FileJudgment(Safety.WORKING, "Files are being stored.", _leave_on(facts))
     only_snapshots = count is not None and count.only_snapshots
     if not summary.entries or (count is not None and not (any(count.files) or only_snapshots or summary.unchecked)):
-        return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others else _INVITE)
+        return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others or facts.targets else _INVITE)
     if summary.unchecked:
         sentence = "The files from your other computers have not been counted since they changed."
         return FileJudgment(Safety.WORKING, sentence, _count_anew(facts))
