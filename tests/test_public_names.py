@@ -25,6 +25,7 @@ PUBLIC = {
         Computer Replacement
         Backup Backups Restoration Resumption
         ArchiveArguments BackupArguments BackupSummary RestoreArguments RestoreSummary
+        AddedTarget BucketArguments ImportedTarget Target TargetUpdate
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

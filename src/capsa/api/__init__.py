@@ -13,6 +13,7 @@ A method of a client calls one function of these packages, and so does a command
 | use a home | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
 | run its node | `node_runner`; beside it `schedule` (backups) and `chores`; `web`: where it answers HTTP |
 | back up a folder, and restore it | `backup`, `restore` |
+| keep a complete copy on a disk, a share or a bucket | `targets` |
 | put, get, copy, move, remove, restore | `files` |
 | serve programs by their keys, through S3, WebDAV and HTTP | `view` |
 | show files and snapshots in a folder | `mount` |
@@ -99,6 +100,9 @@ if TYPE_CHECKING:
     from capsa.api.search.usage import DiskUsage, UsedFolder
     from capsa.api.snapshots.listing import Snapshot
     from capsa.api.snapshots.point_in_time import Change, FileThen
+    from capsa.api.targets.addresses import BucketArguments
+    from capsa.api.targets.listing import Target
+    from capsa.api.targets.tasks import AddedTarget, ImportedTarget, TargetUpdate
     from capsa.core.drill import Drill, Miss
     from capsa.core.health.files import Safety
     from capsa.core.keystore.kit import Kit
@@ -106,6 +110,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "Absence",
+    "AddedTarget",
     "Album",
     "ArchiveArguments",
     "AsyncClient",
@@ -115,6 +120,7 @@ __all__ = [
     "BackupSummary",
     "Backups",
     "Balance",
+    "BucketArguments",
     "BucketUsage",
     "Change",
     "Client",
@@ -141,6 +147,7 @@ __all__ = [
     "Health",
     "Holder",
     "Holders",
+    "ImportedTarget",
     "Invitation",
     "JoinedCopies",
     "KeepRules",
@@ -180,6 +187,8 @@ __all__ = [
     "Snapshot",
     "Status",
     "StoredFile",
+    "Target",
+    "TargetUpdate",
     "TrashEntry",
     "UsedFolder",
     "Verification",

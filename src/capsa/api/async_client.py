@@ -12,6 +12,7 @@ from typing import BinaryIO, Self, Unpack
 
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.catalog.lookup import refuse_caps, view_now
@@ -66,6 +67,9 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
+from capsa.api.targets.addresses import BucketArguments
+from capsa.api.targets.listing import Target, list_targets
+from capsa.api.targets.tasks import AddedTarget, ImportedTarget, TargetUpdate, add_target, import_target, remove_target
 from capsa.api.thumbnails.update import update_thumbnails
 from capsa.api.thumbnails.viewer import Abandoned, Viewer
 from capsa.client.catalog.versions import Expected
@@ -472,10 +476,12 @@ class AsyncClient(OpenHome):
 
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
         """Delete all in this computer's bin, of all owners; with `preview`, only return what would be lost."""
-        connection = self._open
+        return await empty_bin(await self._unlocked_if_possible(), preview=preview)
+
+    async def _unlocked_if_possible(self) -> HomeConnection:
         with suppress(LockedError):
-            connection = await self._unlocked()
-        return await empty_bin(connection, preview=preview)
+            return await self._unlocked()
+        return self._open
 
     # --- albums
 
@@ -600,6 +606,48 @@ class AsyncClient(OpenHome):
     async def dismiss_backup(self, key: str) -> None:
         """Stop listing a folder that a revoked computer backed up; its files and snapshots stay."""
         await dismiss_backup(await self._unlocked(), key)
+
+    # --- targets
+
+    async def targets(self) -> list[Target]:
+        """Return this computer's targets: disks, shares and buckets with a complete copy of its files."""
+        return await list_targets(await self._unlocked_if_possible())
+
+    async def add_target(
+        self,
+        place: str | os.PathLike[str],
+        *,
+        name: str = "",
+        bin_days: int | None = None,
+        **service: Unpack[BucketArguments],
+    ) -> AddedTarget:
+        """Use an existing folder or `s3://BUCKET/PREFIX` as a target; `sync_targets` or the next backup fills it.
+
+        A new target keeps removed files for `bin_days`. Raises `RefusedError` if somebody else's target is there.
+        """
+        return await add_target(await self._unlocked(), place, service, name=name, bin_days=bin_days)
+
+    async def sync_targets(
+        self, *names: str, check: bool = False, progress: Progress = ignore_progress
+    ) -> list[TargetUpdate]:
+        """Update these targets, by default all. A target that is absent or fails raises nothing: see its `state`.
+
+        With `check`, all of this computer's data on them is read first, and damaged blocks are written again.
+        """
+        return await sync_targets(await self._unlocked_if_possible(), names, check=check, progress=progress)
+
+    async def remove_target(self, name: str, *, force: bool = False, progress: Progress = ignore_progress) -> Target:
+        """Stop using a target; nothing is deleted from it. Data that is only there is copied to this computer first.
+
+        If that fails, the error is raised and the target stays, unless `force` gives up that data.
+        """
+        return await remove_target(self._open, name, force=force, progress=progress)
+
+    async def import_target(
+        self, place: str | os.PathLike[str], *, progress: Progress = ignore_progress, **service: Unpack[BucketArguments]
+    ) -> ImportedTarget:
+        """Have the running node take its copies from another member's target, which is only read."""
+        return await import_target(self._open, place, service, progress)
 
     # --- copies
 

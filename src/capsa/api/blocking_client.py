@@ -177,6 +177,12 @@ class Client:
     resume_backup = _waits_for(AsyncClient.resume_backup)
     dismiss_backup = _waits_for(AsyncClient.dismiss_backup)
 
+    targets = _waits_for(AsyncClient.targets)
+    add_target = _waits_for(AsyncClient.add_target)
+    sync_targets = _waits_for(AsyncClient.sync_targets)
+    remove_target = _waits_for(AsyncClient.remove_target)
+    import_target = _waits_for(AsyncClient.import_target)
+
     wait = _waits_for(AsyncClient.wait)
     verify = _waits_for(AsyncClient.verify)
     repair = _waits_for(AsyncClient.repair)
