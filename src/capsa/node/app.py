@@ -121,7 +121,7 @@ class Node:
             targets = TargetKeeper(context, peers, replication, maintenance, self._places)
             await targets.registry.open()
         control = CommandHandlers(context, peers, replication, maintenance, targets, self.shutdown, self._upload)
-        self._observer = NodeObserver(context, peers, replication, maintenance)
+        self._observer = NodeObserver(context, peers, replication, maintenance, targets)
         handlers = PeerHandlers(context, peers, replication, maintenance)
         self.answer = control.handle
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)

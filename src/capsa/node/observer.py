@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.health.event_log import Observation, OtherNode
+from capsa.core.health.event_log import Observation, OtherNode, TargetDisk
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
 from capsa.node.context import Component, NodeContext
@@ -10,6 +10,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import other_lines
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.keeper import TargetKeeper
 
 _OWN = "this home"
 
@@ -18,12 +19,18 @@ class NodeObserver(Component):
     """Looks at the node's components; it asks no other node, and reads next to nothing from the disk."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        maintenance: Maintenance,
+        targets: TargetKeeper | None,
     ) -> None:
         super().__init__(context)
         self._peers = peers
         self._replication = replication
         self._maintenance = maintenance
+        self._targets = targets
 
     async def look(self) -> Observation:
         """Return how things are now."""
@@ -41,7 +48,18 @@ class NodeObserver(Component):
             scrub_size=scrub.read,
             scrub_damaged=scrub.damaged,
             copied=self._copied(),
+            disks=await self._disks(),
         )
+
+    async def _disks(self) -> list[TargetDisk]:
+        if self._targets is None:
+            return []
+        lines = [await self._targets.describe(record) for record in list(self._targets.registry.records.values())]
+        return [
+            TargetDisk(line.id, line.name, line.is_present, line.is_current and not line.is_busy)
+            for line in lines
+            if not (line.address.is_bucket or line.shares_disk)
+        ]
 
     def _copied(self) -> dict[str, int]:
         totals = {_OWN: self._replication.replicator.progress.total}

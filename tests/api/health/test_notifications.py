@@ -1,16 +1,26 @@
 from __future__ import annotations
 
+import asyncio
+import logging
+import tempfile
 import time
+from pathlib import Path
 
 import pytest
 
+import capsa
 from capsa.api.desktop.backups import add_backup
-from capsa.api.health.notifications import look_in_process, notification, notifier_of
+from capsa.api.health import event_log
+from capsa.api.health.notifications import look_in_process, notification, notifier_of, show_event
 from capsa.api.home.settings import HomeSettings
+from capsa.api.node_runner import run_home
 from capsa.api.schedule.status import write_troubles
 from capsa.api.web.endpoint import read_local_secret
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble
+from capsa.node.app import Node
+from capsa.node.targets import keeper
 from tests.api.household import household
+from tests.node.network import until
 
 
 @pytest.fixture
@@ -49,3 +59,48 @@ async def test_a_backup_that_has_failed_for_days_is_shown_once(tmp_path, program
             await look_in_process(ann.home.root, program, 900.0)
     [shown] = (tmp_path / "shown").read_text().splitlines()
     assert "--urgency=critical" in shown and "backup of Pictures will fail" in shown and "under Backups" in shown
+
+
+@pytest.mark.steady
+async def test_a_program_that_cannot_be_run_is_only_logged(tmp_path, program, monkeypatch, caplog):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    (tmp_path / "notify-send").write_bytes(b"\0")
+    await show_event(tmp_path, HomeSettings(notify=True), "USB-1 has everything.")
+    assert "no notification on the desktop" in caplog.text
+
+
+@pytest.mark.full
+async def test_a_disk_that_has_caught_up_is_logged_and_shown(tmp_path, program, monkeypatch, caplog):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(event_log, "LOOK_SECONDS", 0.02)
+    monkeypatch.setattr(keeper, "LOOK_SECONDS", 0.02)
+    caplog.set_level(logging.INFO, "capsa")
+    looked, look, shown = asyncio.Event(), Node.look, tmp_path / "shown"
+
+    async def noted_look(node):
+        if (seen := await look(node)) is not None:
+            looked.set()
+        return seen
+
+    async def is_shown():
+        return shown.exists() and shown.read_text().endswith("\n")
+
+    monkeypatch.setattr(Node, "look", noted_look)
+    capsa.create_home(home := tmp_path / "ann", copies=0)
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other_disk:
+        (disk := Path(other_disk) / "USB-1").mkdir()
+        async with capsa.AsyncClient(home) as client:
+            await client.add_target(disk)
+            await client.write("note", b"hello")
+        drawer = disk.rename(disk.with_name("drawer"))
+        async with asyncio.TaskGroup() as tasks:
+            node = tasks.create_task(run_home(home, HomeSettings(listen=(), capacity=0, notify=True), lambda _: None))
+            await looked.wait()
+            drawer.rename(disk)
+            await until(is_shown)
+            async with capsa.AsyncClient(home) as client:
+                assert [target.current for target in await client.targets()] == [True]
+            node.cancel()
+    [line] = shown.read_text().splitlines()
+    assert line.endswith("USB-1 has everything, and can be unplugged.")
+    assert caplog.messages.count("USB-1 has everything, and can be unplugged.") == 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from capsa.core.health.event_log import COPYING_SECONDS, LASTS_SECONDS, EventLog, Observation, OtherNode
+from capsa.core.health.event_log import COPYING_SECONDS, LASTS_SECONDS, EventLog, Observation, OtherNode, TargetDisk
 from capsa.core.ids import NodeId
 
 BEN, EVE = NodeId(b"b" * 32), NodeId(b"e" * 32)
@@ -81,3 +81,16 @@ def test_copies_are_told_when_they_are_made_or_once_an_hour() -> None:
     assert len(said) == 4  # at the beginning, twice meanwhile, and at the end
     assert all(text.startswith("Missing copies for Ben were made on other nodes, ") for text in said)
     assert LASTS_SECONDS < COPYING_SECONDS
+
+
+def test_a_disk_is_named_once_after_it_was_plugged_in_and_has_caught_up() -> None:
+    absent, behind, ready = (
+        Observation(disks=[TargetDisk("1f", "USB-1", *state)]) for state in ((False, True), (True, False), (True, True))
+    )
+    diary = EventLog()
+    assert told(diary, [ready, behind, ready]) == [], "it has been plugged in all the time"
+    assert told(diary, [absent, absent, behind, behind]) == []
+    [entry] = diary.read(ready, 0.0)
+    assert (entry.text, entry.for_desktop) == ("USB-1 has everything, and can be unplugged.", True)
+    assert told(diary, [ready, behind, ready]) == []
+    assert told(diary, [absent, ready, ready]) == [entry.text]

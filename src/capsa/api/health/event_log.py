@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Final
+from typing import Final, TypeAlias
 
 from capsa.api.home.builds import this_build
 from capsa.core.health.event_log import ID_SHOWN, Entry, EventLog, Observation
@@ -19,13 +19,18 @@ LOOK_SECONDS: Final = 60.0
 """Between looks. The first comes after one, too: by then, members that are there have answered."""
 
 _log = logging.getLogger("capsa")
+_Look: TypeAlias = Callable[[], Awaitable[Observation | None]]
+_Show: TypeAlias = Callable[[str], Awaitable[None]]
 
 
 @asynccontextmanager
-async def logged_life(look: Callable[[], Awaitable[Observation | None]]) -> AsyncIterator[Life]:
-    """Log the life of the node that runs within this context, which `look` looks at once a minute."""
+async def logged_life(look: _Look, show: _Show | None = None) -> AsyncIterator[Life]:
+    """Log the life of the node that runs within this context, which `look` looks at once a minute.
+
+    `show` is given the entries that are also for the desktop; it must not raise.
+    """
     life = Life()
-    logging_events = asyncio.create_task(_log_events(look))
+    logging_events = asyncio.create_task(_log_events(look, show))
     try:
         yield life
     except asyncio.CancelledError as cancelled:
@@ -75,7 +80,7 @@ class Life:
             _log_entry(Entry(f"The node ended after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
 
 
-async def _log_events(look: Callable[[], Awaitable[Observation | None]]) -> None:
+async def _log_events(look: _Look, show: _Show | None) -> None:
     """Log what is new once a minute, until cancelled."""
     events = EventLog()
     while True:
@@ -87,6 +92,8 @@ async def _log_events(look: Callable[[], Awaitable[Observation | None]]) -> None
             continue
         for entry in [] if seen is None else events.read(seen, asyncio.get_running_loop().time()):
             _log_entry(entry)
+            if show and entry.for_desktop:
+                await show(entry.text)
 
 
 def _log_entry(entry: Entry) -> None:

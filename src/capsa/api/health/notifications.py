@@ -1,11 +1,14 @@
-"""Report problems on the desktop: by `notify-send` on Linux, and by `osascript` on macOS."""
+"""Report problems and events on the desktop: by `notify-send` on Linux, and by `osascript` on macOS."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import os
 import shutil
 import sys
 from pathlib import Path
+from subprocess import DEVNULL
 from typing import Final
 
 import msgspec
@@ -20,7 +23,9 @@ LOOK_S: Final = 900.0
 _ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\\": "\\\\"})
 """Desktops read markup in the text, and `notify-send` reads backslashes."""
 _LENGTH_MAX: Final = 400
+_SHOW_S: Final = 30.0
 _SCRIPT: Final = "on run argv\ndisplay notification (item 2 of argv) with title (item 1 of argv)\nend run"
+_log = logging.getLogger(__name__)
 
 
 def notifier_of(root: Path, settings: HomeSettings) -> str | None:
@@ -33,6 +38,22 @@ async def notify_if_wanted(root: Path, settings: HomeSettings) -> None:
     """Look for problems, and show them."""
     if program := notifier_of(root, settings):
         await look_in_process(root, program, LOOK_S)
+
+
+async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
+    """Show an entry of the event log, if notifications are wanted. A failure is only logged."""
+    try:
+        if program := notifier_of(root, settings):
+            command = _command(program, "capsa", text, "normal")
+            process = await asyncio.create_subprocess_exec(*command, stdin=DEVNULL, stdout=DEVNULL)
+            try:
+                await asyncio.wait_for(process.wait(), _SHOW_S)
+            finally:
+                if process.returncode is None:
+                    process.kill()
+                    await process.wait()
+    except OSError as error:  # which includes the timeout
+        _log.warning("no notification on the desktop: %r", error)
 
 
 async def look_in_process(root: Path, program: str, passed_s: float) -> None:
@@ -49,7 +70,10 @@ def notification(program: str, alarm: Alarm) -> list[str]:
     """Return the command that shows an alarm. A problem stays on the screen until it is clicked, where that can be."""
     is_over, text = alarm.event is AlarmEvent.OVER, plain_message(" ".join(alarm.message.split()))[:_LENGTH_MAX]
     title = "capsa: this problem is over" if is_over else "Open capsa: your files need you"
+    return _command(program, title, text, "low" if is_over else "critical")
+
+
+def _command(program: str, title: str, text: str, urgency: str) -> list[str]:
     if Path(program).name == "osascript":
         return [program, "-e", _SCRIPT, title, text]
-    urgency = "low" if is_over else "critical"
     return [program, "--app-name=capsa", "--icon=capsa", f"--urgency={urgency}", "--", title, text.translate(_ESCAPES)]

@@ -34,6 +34,15 @@ class OtherNode(Struct, frozen=True):
     silent_s: float
 
 
+class TargetDisk(Struct, frozen=True):
+    """A target that can be unplugged; it `is_ready` if it has everything and is not being written."""
+
+    id: str
+    name: str
+    is_present: bool
+    is_ready: bool
+
+
 class Observation(Struct, frozen=True):
     """What a node sees of itself and the others at one moment.
 
@@ -49,6 +58,7 @@ class Observation(Struct, frozen=True):
     scrub_size: int = 0
     scrub_damaged: int = 0
     copied: Mapping[str, int] = {}
+    disks: Sequence[TargetDisk] = ()
 
 
 class Entry(Struct, frozen=True):
@@ -58,6 +68,8 @@ class Entry(Struct, frozen=True):
     facts: Mapping[str, Fact] = {}
     urgent: bool = False
     """Whether the owner must act."""
+    for_desktop: bool = False
+    """Whether the owner waits for it, so that it is also shown as a notification."""
 
 
 class EventLog:
@@ -70,6 +82,8 @@ class EventLog:
         """For how long those that are away have been so."""
         self._full = _Switch(on=False, on_after=0.0)
         self._copies: dict[str, _Copies] = {}
+        self._awaited: set[str] = set()
+        """The disks that were absent, and have not caught up since."""
 
     def read(self, seen: Observation, now: float) -> list[Entry]:
         """Return what is new since the last call, or on the first one how things are."""
@@ -85,7 +99,18 @@ class EventLog:
             entries.append(Entry(f"Nothing new is stored: {seen.failure}", urgent=True))
         if before is not None and seen.scrub_finished not in {0, before.scrub_finished} and seen.scrub_size:
             entries.append(_scrubbed(seen))
-        return entries + self._copied(seen.copied, now)
+        return entries + self._copied(seen.copied, now) + self._caught_up(seen.disks)
+
+    def _caught_up(self, disks: Sequence[TargetDisk]) -> list[Entry]:
+        """Name each disk once after it was plugged in; one that stays plugged in is not named after every backup."""
+        ready = [disk for disk in disks if disk.id in self._awaited and disk.is_present and disk.is_ready]
+        self._awaited = {
+            disk.id for disk in disks if not disk.is_present or (disk.id in self._awaited and not disk.is_ready)
+        }
+        return [
+            Entry(f"{disk.name} has everything, and can be unplugged.", {"target": disk.id}, for_desktop=True)
+            for disk in ready
+        ]
 
     def _first_others(self, others: Sequence[OtherNode]) -> list[Entry]:
         for other in others:
