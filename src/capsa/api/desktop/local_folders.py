@@ -13,10 +13,12 @@ import platformdirs
 from msgspec import Struct
 
 from capsa.api.home.places import absolute, local, users_home
+from capsa.api.home.target_places import mount_points
 from capsa.errors import UsageError, from_os_error
 
 _SHOWN_MAX: Final = 2000
 _LOOKED_AT_MAX: Final = 200_000
+_EXTERNAL: Final = (b"/media/", b"/run/media/", b"/mnt/", b"/Volumes/")
 
 
 class LocalFolder(Struct, frozen=True):
@@ -52,6 +54,12 @@ def look_into(text: str = "~") -> LocalFolder:
         raise from_os_error(error, f"{path} cannot be opened") from None
     above = str(path.parent) if path.name else None
     return LocalFolder(str(path), above, tuple(sorted(names, key=str.casefold)[:_SHOWN_MAX]), more)
+
+
+def mounted_disks() -> tuple[str, ...]:
+    """Return the mount points in the folders where desktops put external disks. None is opened: a share may hang."""
+    mounts = (os.fsdecode(mount) for mount in mount_points() if mount.startswith(_EXTERNAL))
+    return tuple(sorted(filter(str.isprintable, mounts)))
 
 
 def usual_folders() -> list[Path]:

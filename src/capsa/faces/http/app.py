@@ -45,6 +45,7 @@ from capsa.faces.http.routes import (
     settings,
     shared,
     snapshots,
+    targets,
     thumbnails,
     uploads,
 )
@@ -71,6 +72,7 @@ _SUBJECTS: Final = (
     members,
     router,
     backups,
+    targets,
     recovery,
     keystore,
     settings,

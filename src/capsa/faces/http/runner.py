@@ -20,6 +20,7 @@ from capsa.faces.http.app import make_app
 from capsa.faces.http.phones import Phones
 from capsa.faces.http.restorations import Restorations
 from capsa.faces.http.serving import answer
+from capsa.faces.http.target_jobs import TargetJobs
 from capsa.faces.http.upload_sessions import Uploads
 
 
@@ -44,12 +45,14 @@ async def serve(
         site.app.state.phones = phones
         site.app.state.restorations = restorations = Restorations(client)
         restoring = tasks.create_task(restorations.run())
+        site.app.state.target_jobs = target_jobs = TargetJobs(tasks)
         door_for_programs.thumbnails_due = client.thumbnails_due
         thumbnails = tasks.create_task(keep_thumbnails(root, client.thumbnails_due))
         try:
             await answer(site, listener, tls, end_seconds)
         finally:
             phones.close()
+            target_jobs.close()
             storing.cancel()
             restoring.cancel()
             thumbnails.cancel()

@@ -1,0 +1,72 @@
+"""Work on targets for the web UI. That can take hours, so a browser that is closed or reloaded interrupts nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Final, Literal, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.text.advice import plain_message
+from capsa.errors import BusyError, CapsaError
+
+_log = logging.getLogger(__name__)
+_JOBS_MAX: Final = 100
+
+Action: TypeAlias = Literal["sync", "check", "remove", "import"]
+Work: TypeAlias = Callable[[Callable[[int], None]], Awaitable[str]]
+"""Is given a function that counts further copied bytes, and returns a sentence on the outcome."""
+
+
+class TargetJob(Struct, frozen=True):
+    """What is done with a target."""
+
+    target: str
+    """The target's id; empty for an import."""
+    action: Action
+    state: Literal["running", "done", "failed"] = "running"
+    copied: int = 0
+    """In bytes."""
+    outcome: str = ""
+    """What was done, or why the job failed and what to do."""
+
+
+class TargetJobs:
+    """The last job of each target, and the last import, since this server started."""
+
+    def __init__(self, tasks: asyncio.TaskGroup) -> None:
+        self._tasks = tasks
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self.jobs: dict[str, TargetJob] = {}
+
+    def begin(self, target: str, action: Action, work: Work) -> TargetJob:
+        """Start a job; `BusyError` while another one works on this target."""
+        if target in self._running:
+            raise BusyError("This target is busy." if target else "An import is running.", "Wait until it is done.")
+        if len(self.jobs) >= _JOBS_MAX:
+            self.jobs = {one: self.jobs[one] for one in self._running}
+        self.jobs[target] = TargetJob(target, action)
+        self._running[target] = self._tasks.create_task(self._do(target, work))
+        return self.jobs[target]
+
+    def close(self) -> None:
+        """Cancel all jobs."""
+        for task in self._running.values():
+            task.cancel()
+
+    async def _do(self, target: str, work: Work) -> None:
+        def note(**changes: object) -> None:
+            self.jobs[target] = replace(self.jobs[target], **changes)
+
+        try:
+            note(outcome=await work(lambda size: note(copied=self.jobs[target].copied + size)), state="done")
+        except CapsaError as error:
+            note(state="failed", outcome=plain_message(f"{error.message} {error.hint}"))
+        except Exception:  # noqa: BLE001 - the web UI and the other targets go on
+            _log.exception("the work on a target failed")
+            note(state="failed", outcome="Something went wrong in the node. Its log says what.")
+        finally:
+            del self._running[target]
