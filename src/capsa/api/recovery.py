@@ -38,7 +38,7 @@ def recover(
 
     With a `source`, no member need answer, and a target needs no card. `service` says how its bucket is reached.
     """
-    entropy, contact = read_phrase(phrase), parse_card_or_invite(card) if card or source is None else None
+    contact, entropy = parse_card_or_invite(card) if card or source is None else None, read_phrase(phrase)
 
     async def come_back() -> RecoveredHome:
         store, known = (None, contact) if source is None else await find_source(source, service or {}, entropy, contact)
