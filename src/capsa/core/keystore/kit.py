@@ -36,7 +36,7 @@ LOST: Final = (
     ("Install capsa on the new computer, and open its page:", "capsa web"),
     (
         'Choose "I lost my computer". Type the 24 words. Give the card: a photo of the QR code, or the numbered lines. '
-        "An invite or a card from any member does as well.",
+        "An invite or a card from any member does as well, and so does your backup disk.",
         "",
     ),
     ('Say which computer was lost, then choose "Bring my folders back".', ""),

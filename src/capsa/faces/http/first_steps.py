@@ -24,14 +24,18 @@ from capsa.api.members.invite_preview import InviteFacts, is_name_taken, try_car
 from capsa.api.recovery import recover
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
+from capsa.core.access import DeniedError
 from capsa.core.members.statements import check_name
+from capsa.core.text.advice import plain_message
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
 from capsa.faces.http.logins import Logins
 from capsa.faces.http.operations import Call, Confidential, Routes, as_json
+from capsa.faces.http.routes.backups import get_local_folder
 from capsa.faces.http.routes.login_links import keep_logged_in
 from capsa.faces.http.routes.login_links import routes as login_routes
+from capsa.faces.http.routes.targets import TargetPlace, get_disks
 from capsa.faces.http.serving import answer
 
 _COOKIE: Final = "capsa-first-steps"
@@ -96,10 +100,11 @@ class Answers(Confidential, frozen=True, kw_only=True):
 
 
 class OldOwner(Answers, frozen=True):
-    """The recovery `words`, a `card` or an invite, and a `name` for this computer."""
+    """The recovery `words`, a `card` or an invite or else a target as the `source`, and a `name` for this computer."""
 
     words: str
-    card: str
+    card: str = ""
+    source: TargetPlace | None = None
     name: str = ""
 
 
@@ -111,10 +116,12 @@ class NewHome(Answers, frozen=True):
     invite: str = ""
 
 
-class Made(Struct, frozen=True):
+class Made(Struct, frozen=True, omit_defaults=True):
     """Whether a member has let the new home in already; its node goes on asking."""
 
     admitted: bool
+    notes: tuple[str, ...] = ()
+    """After a recovery from a target: how old it is, and what it lacks."""
 
 
 class FirstSteps:
@@ -162,37 +169,43 @@ class FirstSteps:
         if not 1 <= body.homes <= HOMES_MAX:
             raise UsageError(f"A network cannot begin with {body.homes} homes.", f"Give 1 to {HOMES_MAX}.")
 
-        def make() -> bool:
+        def make() -> Made:
             name, passphrase = body.name.strip(), body.passphrase or None
             if body.invite:
-                return join(body.invite, self._root, name=name, passphrase=passphrase).admitted
+                return Made(join(body.invite, self._root, name=name, passphrase=passphrase).admitted)
             copies = min(body.homes - 1, _COPIES_USUAL)
-            return create_home(self._root, name=name, passphrase=passphrase, copies=copies).admitted
+            return Made(create_home(self._root, name=name, passphrase=passphrase, copies=copies).admitted)
 
         return await self._make(call, make, body)
 
     async def recover(self, call: Call, body: OldOwner) -> Response:
         """Make a further home of an owner."""
+        if body.source and not call.is_local:
+            raise DeniedError("A target can be read only at the computer itself.", "Open capsa there.")
+        source, service = body.source.read() if body.source else (None, None)
 
-        def make() -> bool:
-            recover(body.words, body.card, self._root, name=body.name.strip(), passphrase=body.passphrase or None)
+        def make() -> Made:
+            name, passphrase = body.name.strip(), body.passphrase or None
+            found = recover(
+                body.words, body.card, self._root, name=name, passphrase=passphrase, source=source, service=service
+            )
             note_tried(self._root, SystemClock())
-            return True
+            return Made(admitted=True, notes=tuple(map(plain_message, found.warnings)) if source else ())
 
         return await self._make(call, make, body)
 
-    async def _make(self, call: Call, make: Callable[[], bool], answers: Answers) -> Response:
-        """Make the home, all of it or nothing; `make` returns whether it is admitted."""
+    async def _make(self, call: Call, make: Callable[[], Made], answers: Answers) -> Response:
+        """Make the home, all of it or nothing."""
         async with self._making:
             if self.made.is_set():
                 raise NotFoundError("The home was made in another tab.", "Reload this page.")
-            admitted = await asyncio.to_thread(make)
+            made = await asyncio.to_thread(make)
             with suppress(CapsaError):  # the home is made, and Settings shows what holds
                 await asyncio.to_thread(set_up, self._root, answers.capacity, map_port=answers.map_port)
             self.passphrase = answers.passphrase
             self.made.set()
             await self.left.wait()  # what the browser asks next is for the node
-        return self._logged_in(call, as_json(Made(admitted), 201))
+        return self._logged_in(call, as_json(made, 201))
 
     def _logged_in(self, call: Call, response: Response) -> Response:
         """Log the browser in to the new home's node, which answers here next."""
@@ -217,7 +230,7 @@ async def take_first_steps(root: Path, listener: socket.socket, code: str, end_s
 def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
     entropy = SystemEntropy()
     token = new_code(entropy)
-    logins = Logins(lambda: token, SystemClock(), entropy)
+    logins = Logins(lambda: token, SystemClock(), entropy, lambda: token)
     logins.admit(code)
     routes = Routes(login_routes)
     routes.add("GET", "/api/v1/first-steps")(steps.begin)
@@ -227,6 +240,8 @@ def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
     routes.add("POST", "/api/v1/first-steps/words")(steps.read_words)
     routes.add("POST", "/api/v1/first-steps/home")(steps.make)
     routes.add("POST", "/api/v1/first-steps/recovery")(steps.recover)
+    routes.add("GET", "/api/v1/local/folders", local=True)(get_local_folder)
+    routes.add("GET", "/api/v1/local/disks", local=True)(get_disks)
     return make_site(routes, AsyncClient(root), logins, _COOKIE, "first.html")
 
 

@@ -2,11 +2,12 @@
 
 import { call } from "./api.js";
 import { chooseLocal } from "./chooser.js";
-import { ask, button, h, keepShowing, notify, notifyProblem } from "./dom.js";
+import { ask, button, doing, h, keepShowing, notify, sheet } from "./dom.js";
 import { hashOf, pastHash } from "./filerow.js";
 import { icon as draw } from "./icons.js";
 import { allowUnattended } from "./passphrase.js";
 import { jobLines, openRestore } from "./restore.js";
+import { targetCards, targetJobs } from "./targets.js";
 import { ago, count, dayAndTime } from "./words.js";
 
 export const title = "Backups";
@@ -15,15 +16,14 @@ export const icon = "shield";
 const EVERY_MS = 2000;
 
 const nameOf = (path) => path.slice(path.lastIndexOf("/") + 1);
-const doing = (work) => () => work().catch(notifyProblem).then(() => dispatchEvent(new Event("capsa:changed")));
 
 export function show(_place, main) {
   return keepShowing(main, EVERY_MS, async () => {
-    const [toDo, { node, backups }, { restorations }] = await Promise.all([call("GET", "/to-do"), call("GET", "/status"), call("GET", "/restorations")]);
-    const here = toDo.local ? await call("GET", "/local/backups") : null;
+    const [toDo, { node, backups, targets }, { restorations }, { nodes }] = await Promise.all([call("GET", "/to-do"), call("GET", "/status"), call("GET", "/restorations"), call("GET", "/peers")]);
+    const [here, jobs] = toDo.local ? await Promise.all([call("GET", "/local/backups"), targetJobs()]) : [];
     const others = backups.filter(({ state }) => state === "elsewhere");
     return h("div", { class: "column" }, h("h1", {}, title),
-      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...here.folders.map(card), adding(here)]
+      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...here.folders.map(card), adding(here), ...targetCards(targets, jobs, nodes.length > 1)]
         : h("p", { class: "sheet" }, "Backups are set up at the computer that has the folders. Open capsa there, from its menu."),
       others.length > 0 && [h("h2", {}, "From your other computers"), ...others.map((one) => otherCard(one, toDo.local))]);
   });
@@ -41,7 +41,6 @@ function warnings(here, toDo, node) {
   ];
 }
 
-const sheet = (picture, name, ...content) => h("section", { class: "sheet card" }, draw(picture), h("div", {}, h("h2", {}, name), ...content));
 const jobCard = (job) => sheet("again", `Restore of ${job.key}`, jobLines(job));
 const lastOf = ({ last, files }) => (last ? h("span", { title: dayAndTime(last) }, `Last stored ${ago(last)}: ${count(files, "file")}.`) : "Not stored yet.");
 const waysBack = (key, local, home) => [
@@ -66,16 +65,17 @@ function card(backup, index, all) {
 const otherCard = (backup, local) => sheet("folder", h("a", { href: hashOf(`${backup.key}/`) }, backup.key), h("p", { class: "quiet" }, `on “${backup.computer}”`),
   h("p", {}, lastOf(backup)), backup.problem !== "" && h("p", { class: "bad" }, "Its backup failed or is overdue. Open capsa on that computer."), backup.last && h("p", { class: "actions" }, waysBack(backup.key, local, false)));
 
+export async function chooseBackup() {
+  const path = await chooseLocal("Back up a folder", "Back up this folder");
+  if (path) await add(path);
+}
+
 function adding({ folders, offered, keeps, notifications }) {
-  const choose = async () => {
-    const path = await chooseLocal("Back up a folder", "Back up this folder");
-    if (path) await add(path);
-  };
   return sheet("plus", folders.length ? "Back up another folder" : "Back up a folder of this computer",
-    h("p", {}, "It is stored now and every hour, encrypted, at the others. ", notifications ? "If something stays wrong, your desktop tells you." : "This desktop shows no messages from capsa, so look here now and then."),
+    h("p", {}, "It is stored now and every hour, encrypted. ", notifications ? "If something stays wrong, your desktop tells you." : "This desktop shows no messages from capsa, so look here now and then."),
     !folders.some((one) => one.keeps === keeps) && h("p", { class: "note" }, keeps),
     h("p", { class: "actions" }, offered.map((path) => button(`Back up ${nameOf(path)}`, doing(() => add(path)), { look: "primary", title: path })),
-      button("Choose a folder …", doing(choose), { look: offered.length ? "" : "primary" })));
+      button("Choose a folder …", doing(chooseBackup), { look: offered.length ? "" : "primary" })));
 }
 
 async function add(path) {

@@ -50,6 +50,9 @@ export function notify(text, { label, action, kind = "", seconds = action ? 20 :
 export const sentences = (problem) => [problem.message, problem.hint].filter(Boolean).join(" ");
 export const notifyProblem = (problem) => notify(sentences(problem), { kind: "bad", seconds: 15 });
 
+// Return a listener that does some work, says why it failed, and has the views look again.
+export const doing = (work) => () => work().catch(notifyProblem).then(() => dispatchEvent(new Event("capsa:changed")));
+
 // Say something until a promise is kept or broken, unless that is at once; return the promise.
 export function meanwhile(text, work) {
   let end = () => {};
@@ -137,6 +140,8 @@ export function askForm(title, label, send, ...content) {
 // Ask for a short text; the promise gives it, or "" if the dialog is closed.
 export const askText = async (title, label, go, value = "") =>
   (await askForm(title, go, ({ text }) => text.trim(), field("text", label, { value, required: true, autofocus: true }))) ?? "";
+
+export const sheet = (picture, name, ...content) => h("section", { class: "sheet card" }, icon(picture), h("div", {}, h("h2", {}, name), ...content));
 
 // What stands where there is nothing yet.
 export const empty = (picture, title, text, ...actions) =>

@@ -1,15 +1,15 @@
-// The first steps, where this computer has no home yet: begin a network, join one, or come back to one.
+// The first steps, where this computer has no home yet: begin with a disk or a network, join one, or come back.
 
 import { call } from "./api.js";
 import { button, h, sentences } from "./dom.js";
 import { icon } from "./icons.js";
-import { enter, form, nameField, remember, typed } from "./making.js";
+import { askAboutOthers, enter, form, nameField, remember, typed } from "./making.js";
 import { checkedField, connected, warning } from "./pasting.js";
 import { showProblem } from "./problems.js";
 import { another, lost, waysBack } from "./returning.js";
 
 const HOMES = { 2: "2", 3: "3", 4: "4", 5: "5+" };
-const PAGES = { "": choose, "#/new": begin, "#/join": join, "#/lost": lost, "#/another": another };
+const PAGES = { "": choose, "#/disk": withDisk, "#/new": begin, "#/join": join, "#/lost": lost, "#/another": another };
 
 async function show() {
   const main = document.getElementById("main");
@@ -34,9 +34,10 @@ const ended = () => h("section", { class: "steps" }, h("h1", {}, "This page has 
 
 function choose() {
   return h("section", { class: "steps" },
-    h("h1", {}, "Keep your files safe with people you trust"),
-    h("p", { class: "lead" }, "Your files lie on this computer and, encrypted, on theirs. If yours is lost, everything comes back. There is no company in between."),
+    h("h1", {}, "Keep your files safe"),
+    h("p", { class: "lead" }, "Your files are copied, encrypted, to a disk of your own or to the computers of people you trust. If your computer is lost, everything comes back. There is no company in between."),
     h("div", { class: "ways" },
+      card("#/disk", "disk", "Just me, with a disk", "Back up to a USB disk, a share or a bucket. You can invite people later."),
       card("#/new", "home", "I am the first", "Begin, then invite a friend or your family."),
       card("#/join", "people", "I was invited", "You have an invite from somebody: text, a file, or a code to scan."),
       card("#/lost", "again", "I lost my computer", "Bring everything back, with your 24 recovery words."),
@@ -46,6 +47,14 @@ function choose() {
 
 const card = (place, picture, title, text) =>
   h("button", { type: "button", class: "way", onclick: () => { location.hash = place; } }, icon(picture), h("strong", {}, title), h("span", {}, text));
+
+function withDisk(known) {
+  return h("section", { class: "steps" },
+    h("h1", {}, "Just me, with a disk"),
+    h("p", { class: "lead" }, "Next, you choose the disk and the folders to back up, and print your recovery words."),
+    askAboutOthers(form("Continue", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings }),
+      nameField("name", "Your name", "It is printed on your recovery page, and seen by people whom you invite later.", { autocomplete: "given-name", autofocus: true })), false));
+}
 
 function begin(known) {
   const note = h("p", { class: "note", id: "homes-note" });

@@ -56,7 +56,7 @@ export function showHealth(place) {
     const drill = told.drilled && safety === "safe" && h("small", { class: "quiet" }, ` A trial recovery passed on ${day(told.drilled)}.`);
     const [look, picture] = LOOKS[safety] ?? LOOKS.risk;
     place.replaceChildren(...(sentence
-      ? [h("a", { class: `health ${look}`, href: "#/network/", "data-safety": safety }, icon(picture), h("span", {}, text, drill))]
+      ? [h("a", { class: `health ${look}`, href: told.others === 0 ? "#/backups/" : "#/network/", "data-safety": safety }, icon(picture), h("span", {}, text, drill))]
       : []));
   }
 

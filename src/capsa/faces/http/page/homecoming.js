@@ -128,7 +128,8 @@ export async function show(_place, main) {
   }
 
   await look();
-  main.append(h("div", { class: "steps" }, h("h1", {}, "Welcome back"), h("ol", { class: "todo" }, computers.element, folders.element),
+  const recovered = sessionStorage.getItem("recovered"); // how old the disk was
+  main.append(h("div", { class: "steps" }, h("h1", {}, "Welcome back"), recovered && h("p", { class: "lead" }, recovered), h("ol", { class: "todo" }, computers.element, folders.element),
     h("p", { class: "actions" },
       h("a", { class: "button", href: "#/welcome/", onclick: () => localStorage.removeItem(BEGUN) }, "Finish setting up this computer"),
       h("a", { class: "button", href: "#/files/" }, "Go to your files"))));

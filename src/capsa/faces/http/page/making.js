@@ -30,7 +30,7 @@ export function form(label, known, make, ...fields) {
     go.disabled = true;
     go.textContent = "One moment …";
     try {
-      if (await make({ passphrase: passphrase.value, capacity: Math.round(space.value * 1e9), map_port: Boolean(typed.router) })) return enter();
+      if (await make({ passphrase: passphrase.value, ...(space.matches(":disabled") ? { capacity: known.capacity } : { capacity: Math.round(space.value * 1e9), map_port: Boolean(typed.router) }) })) return enter();
     } catch (problem) {
       if (problem.status === 404) return enter();
       wrong.textContent = sentences(problem);
@@ -40,10 +40,10 @@ export function form(label, known, make, ...fields) {
   }
 
   return h("form", { onsubmit: submit, oninput: () => { wrong.textContent = ""; } }, fields,
-    h("div", {}, h("label", { for: "space", class: "asked" }, "How much space do you give the others?"), h("div", { class: "row amount" }, space, "GB at most"),
+    h("fieldset", { class: "sharing" }, h("div", {}, h("label", { for: "space", class: "asked" }, "How much space do you give the others?"), h("div", { class: "row amount" }, space, "GB at most"),
       h("p", { class: "note", id: "space-note" }, `This disk has ${size(known.free)} free. You can change it later.`)),
     h("fieldset", {}, h("legend", {}, "Do the others live in another house?"),
-      choice("checkbox", "router", "Yes, ask my router to let them through", ROUTER_NOTE, { checked: Boolean(typed.router), onchange: ({ target }) => remember({ router: target.checked }) })),
+      choice("checkbox", "router", "Yes, ask my router to let them through", ROUTER_NOTE, { checked: Boolean(typed.router), onchange: ({ target }) => remember({ router: target.checked }) }))),
     h("details", {}, h("summary", {}, "Protect it with a passphrase"),
       h("label", { for: "passphrase" }, "Passphrase"), passphrase,
       h("p", { class: "note", id: "passphrase-note" }, "You type it when you use your files. Without one, whoever can read this computer's disk can read them. You can set it later, too.")),
@@ -52,11 +52,18 @@ export function form(label, known, make, ...fields) {
     h("div", { class: "actions" }, button("Back", () => { location.hash = ""; }, { look: "plain", picture: "back" }), go));
 }
 
+// Show or hide the questions of a `form` that concern other members, and return it.
+export function askAboutOthers(element, isAsked) {
+  Object.assign(element.querySelector(".sharing"), { hidden: !isAsked, disabled: !isAsked });
+  return element;
+}
+
 // Go to the new home's own page once its node answers here: that knows no first steps.
 export async function enter() {
   const lost = location.hash === "#/lost";
   localStorage.removeItem("first-steps");
   if (lost) localStorage.setItem("homecoming", "begun");
+  if (location.hash === "#/disk") localStorage.setItem("with-disk", "chosen");
   document.getElementById("main").replaceChildren(h("div", { class: "making", role: "status" },
     h("h1", {}, "Your home is ready"), h("progress", { "aria-label": "Starting" }), h("p", { class: "quiet" }, "It starts now. This takes a few seconds.")));
   for (;;) {

@@ -1,9 +1,10 @@
-// The first steps of an owner who has had a computer before: the 24 words and a card. Neither is kept in the browser.
+// The first steps of an owner who has had a computer before: the 24 words, and a card or a disk. Neither is kept in the browser.
 
 import { call, Problem } from "./api.js";
-import { button, h } from "./dom.js";
-import { form, nameField, typed } from "./making.js";
+import { button, choice, h } from "./dom.js";
+import { askAboutOthers, form, nameField, typed } from "./making.js";
 import { checkedField, connected, good, warning } from "./pasting.js";
+import { placeFields } from "./places.js";
 
 const NEW_CARD = "Ask a member to switch their computer on. If it is on, its address has changed: ask for the contact card on their Network page, or for an invite.";
 
@@ -15,7 +16,7 @@ export function waysBack(card) {
   return [button("I lost my computer", go("#/lost"), { look: "primary" }), button("Another computer of mine", go("#/another"))];
 }
 
-export const lost = (known) => comeBack(known, "Bring everything back", "Your files are with the other members. You need your recovery page, or the 24 words and a member's help.");
+export const lost = (known) => comeBack(known, "Bring everything back", "You need your 24 recovery words, and your backup disk or the contact card from your recovery page.");
 export const another = (known) => comeBack(known, "Another computer of yours", "It will show all your files. Your other computers go on as they are.");
 
 function comeBack(known, title, lead) {
@@ -24,6 +25,16 @@ function comeBack(known, title, lead) {
   const card = checkedField("card", "The contact card, or an invite", lookAtCard, {
     codes: true, placeholder: "capsa-card:…", note: "The QR code or the numbered lines of your recovery page. Any member finds a card on their Network page, too.",
   });
+
+  const place = placeFields("It has the folder capsa-target in it. Keep the disk plugged in until your folders are back.");
+  const [withMembers, onDisk] = [card, place].map(({ element }) => h("fieldset", {}, element));
+  const where = (label, isDisk) => choice("radio", "where", label, "", { checked: !isDisk, onchange: () => useDisk(isDisk) });
+
+  function useDisk(isDisk) {
+    Object.assign(withMembers, { hidden: isDisk, disabled: isDisk });
+    Object.assign(onDisk, { hidden: !isDisk, disabled: !isDisk });
+    askAboutOthers(questions, !isDisk);
+  }
 
   async function lookAtWords(text) {
     if (!card.field.value && /capsa-card:/i.test(text)) card.take(text); // a whole kit
@@ -42,15 +53,20 @@ function comeBack(known, title, lead) {
 
   async function make(settings) {
     try {
-      return await call("POST", "/first-steps/recovery", { words: words.field.value, card: card.field.value, name: typed.computer, ...settings });
+      const from = onDisk.hidden ? { card: card.field.value } : { source: place.read() };
+      const made = await call("POST", "/first-steps/recovery", { words: words.field.value, ...from, name: typed.computer, ...settings });
+      if (made.notes) sessionStorage.setItem("recovered", made.notes.join(" "));
+      return made;
     } catch (problem) {
-      if (problem.status === 503) problem.hint = NEW_CARD;
+      if (problem.status === 503 && onDisk.hidden) problem.hint = NEW_CARD;
       throw problem;
     }
   }
 
+  const questions = form("Find my files", known, make, words.element,
+    h("fieldset", {}, h("legend", {}, "Where are your files?"), where("With other members", false), where("On a disk, or in a bucket", true)), withMembers, onDisk,
+    nameField("computer", "A name for this computer", "Such as “new laptop”. Other members see it.", { autocomplete: "off" }));
+  useDisk(false);
   card.take(brought);
-  return h("section", { class: "steps" }, h("h1", {}, title), h("p", { class: "lead" }, lead),
-    form("Find my files", known, make, words.element, card.element,
-      nameField("computer", "A name for this computer", "Such as “new laptop”. The others see it.", { autocomplete: "off" })));
+  return h("section", { class: "steps" }, h("h1", {}, title), h("p", { class: "lead" }, lead), questions);
 }

@@ -1,19 +1,22 @@
 // What is left to do in a new home. Each part looks for itself whether it is done, so that a reload goes on from there.
 
 import { call, fileUrl } from "./api.js";
+import { chooseBackup } from "./backups.js";
 import { openCard } from "./card.js";
-import { button, h, notifyProblem } from "./dom.js";
+import { button, doing, h, notifyProblem } from "./dom.js";
 import { icon as draw } from "./icons.js";
 import { forgetInvite, showInvite } from "./inviting.js";
 import { letPhoneIn } from "./phones.js";
 import { printKit, tryWords } from "./recovery.js";
 import { routerButtons, routerLines } from "./router.js";
+import { addTarget, targetJobs, targetLines } from "./targets.js";
 
 export const title = "First steps";
 export let hidden = true;
 export const icon = "home";
 
 const EVERY_MS = 2000;
+const WITH_DISK = "with-disk"; // in the browser's storage, from "Just me, with a disk" until there is a target
 
 // Find out whether something is left to do, which the navigation says; return whether that changed.
 export async function remind() {
@@ -24,9 +27,14 @@ export async function remind() {
 
 export async function show(_place, main) {
   const known = await look();
-  const parts = [people(), firstFile(known), known.toDo.local && backup(), words(known), service(known)].filter(Boolean);
+  const isAlone = known.admitted && !known.others.length && (known.targets.length > 0 || localStorage.getItem(WITH_DISK) !== null);
+  const first = isAlone ? known.toDo.local && [disk(), backup(chooseBackup)] : [people(), firstFile(known), known.toDo.local && backup()];
+  const parts = [first, words(known), service(known)].flat().filter(Boolean);
   const lead = h("p", { class: "lead" });
   main.append(h("div", { class: "steps" }, h("h1", {}, known.toDo.words_tried ? "This computer" : known.name ? `Welcome, ${known.name}` : "Welcome"), lead, h("ol", { class: "todo" }, parts.map((part) => part.element)),
+    isAlone && h("section", { class: "sheet phone" }, draw("people"), h("div", {}, h("h2", {}, "Would you like a copy in another house?"),
+      h("p", {}, "You can invite a friend at any time. Their computer then keeps your files, too, and you need no new backup."),
+      h("a", { class: "button", href: "#/network/" }, "Go to Network"))),
     h("section", { class: "sheet phone" }, draw("picture"), h("div", {}, h("h2", {}, "Are your photos on your phone?"),
       h("p", {}, "Open this page there, and store them from it."),
       button("Let a phone in", () => letPhoneIn().catch(notifyProblem)))),
@@ -57,7 +65,8 @@ async function look() {
   const [{ nodes }, status, toDo, { files }, router] = await Promise.all([call("GET", "/peers"), call("GET", "/status"), call("GET", "/to-do"), call("GET", "/files?limit=1"), call("GET", "/router")]);
   const me = nodes.find((node) => node.node === status.node);
   const others = nodes.filter((node) => node.owner !== status.owner);
-  return { ...status, toDo, files, others, router, name: me?.name ?? "" };
+  const jobs = toDo.local && status.targets.length ? await targetJobs() : new Map();
+  return { ...status, jobs, toDo, files, others, router, name: me?.name ?? "" };
 }
 
 function part(heading, ...content) {
@@ -141,9 +150,24 @@ function firstFile() {
   } };
 }
 
-function backup() {
+function disk() {
+  const text = h("div", { role: "status" });
+  const add = h("p", {}, button("Choose a disk …", doing(addTarget), { look: "primary", picture: "disk" }));
+  const element = part("Choose your backup disk", text, add);
+  return { element, update({ targets, jobs }) {
+    const lines = targets.length ? targets.flatMap((one) => targetLines(one, jobs.get(one.id))) : [h("p", {}, "It gets a complete, encrypted copy of your files. Plug it in now and then, and capsa updates it.")];
+    if (text.textContent !== lines.map((line) => line.textContent).join("")) text.replaceChildren(...lines);
+    if (targets.length) localStorage.removeItem(WITH_DISK);
+    add.hidden = targets.some((one) => !one.same_disk);
+    return add.hidden;
+  } };
+}
+
+// With `choose`, a folder is chosen here; without, under Backups.
+function backup(choose) {
   const text = h("p", {});
-  const element = part("Back up your folders", text, h("p", {}, h("a", { class: "button", href: "#/backups/" }, draw("shield"), "Choose folders")));
+  const element = part("Back up your folders", text, h("p", {}, choose ? button("Choose a folder …", doing(choose), { picture: "shield" })
+    : h("a", { class: "button", href: "#/backups/" }, draw("shield"), "Choose folders")));
   return { element, update({ kept }) {
     text.textContent = kept.length ? `capsa backs up ${new Intl.ListFormat("en").format(kept.map(({ key }) => key))} by itself.` : "Choose them once, and capsa stores what changes by itself.";
     return kept.length > 0;

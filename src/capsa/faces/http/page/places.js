@@ -1,0 +1,30 @@
+// Ask where a target is: in a folder of this computer, or in a bucket.
+
+import { call } from "./api.js";
+import { chooseLocal } from "./chooser.js";
+import { button, field, h } from "./dom.js";
+
+const isBucket = (place) => /^\s*s3:\/\//i.test(place);
+
+// Return an `element` with the fields, and `read()`, which gives their values as the routes of targets take them.
+export function placeFields(note) {
+  const input = h("input", { id: "place", required: true, spellcheck: "false", autocomplete: "off", autocapitalize: "none", "aria-describedby": "place-note", oninput: () => take(input.value) });
+  const service = h("div", { hidden: true },
+    field("endpoint", "Address of the bucket's service", { placeholder: "Amazon, if you leave it empty" }),
+    field("region", "Region", { placeholder: "Only if the service asks for it" }),
+    field("credentials", "File with the access key", { placeholder: "~/bucket-key.txt" }));
+  const disks = h("div", { class: "actions" }, button("Choose a folder …", async () => take(await chooseLocal("The folder on the disk", "Use this folder") ?? input.value), { picture: "folder" }));
+
+  function take(place) {
+    if (input.value !== place) input.value = place;
+    service.hidden = !isBucket(place);
+  }
+
+  call("GET", "/local/disks").then((found) => disks.prepend(...found.disks.map((path) =>
+    button(path.slice(path.lastIndexOf("/") + 1), () => take(path), { picture: "disk", title: path }))), () => {}); // the path can be typed
+  return {
+    element: h("div", { class: "place" }, h("label", { for: "place", class: "asked" }, "Folder on the disk"), input, disks,
+      h("p", { class: "note", id: "place-note" }, `${note} For a bucket, type s3://BUCKET/PREFIX.`), service),
+    read: () => ({ place: input.value, ...Object.fromEntries(service.hidden ? [] : [...service.querySelectorAll("input")].map(({ name, value }) => [name, value.trim()])) }),
+  };
+}
