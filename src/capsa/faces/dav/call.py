@@ -42,7 +42,7 @@ class Call:
         self.key = ""
         self.facts: Facts | None = None
         headers = joined_headers(request)
-        self.conditions = Conditions.parse(headers, reads=request.method in ("GET", "HEAD"))
+        self.conditions = Conditions.parse(headers, reads=request.method in ("GET", "HEAD")).with_quotes()
         self._lists = parse_if(headers.get("if", ""))
         self._tokens = {one.token for each in self._lists for one in each.conditions}
         self._insisted_on = set[str]()

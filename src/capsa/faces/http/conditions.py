@@ -9,6 +9,7 @@ from email.utils import parsedate_to_datetime
 from typing import Final, Self
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 _ONE_RANGE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII | re.IGNORECASE)
 
@@ -53,6 +54,10 @@ class Conditions(Struct, frozen=True):
             parse_date(headers.get(f"{prefix}if-modified-since")) if reads and none_match is None else None,
         )
 
+    def with_quotes(self) -> Self:
+        """Return these with quotes around all ETags. Clients of S3 and WebDAV may leave them out."""
+        return replace(self, match=_quoted(self.match), none_match=_quoted(self.none_match))
+
     def __bool__(self) -> bool:
         return self != _NONE
 
@@ -79,14 +84,18 @@ _NONE: Final = Conditions()
 
 
 def parse_tags(text: str | None) -> frozenset[str] | None:
-    """Return the ETags in a header, with their quotes, which some programs leave out.
+    """Return the ETags in a header, as they are written.
 
     Weak ones count as strong, because web servers in front make them of ours when they compress.
     """
     if text is None:
         return None
-    tags = (tag.strip().removeprefix("W/").strip('"') for tag in text.split(",") if tag.strip())
-    return frozenset(tag if tag == "*" else f'"{tag}"' for tag in tags)
+    return frozenset(tag.strip().removeprefix("W/") for tag in text.split(",") if tag.strip())
+
+
+def _quoted(tags: frozenset[str] | None) -> frozenset[str] | None:
+    bare = (tag.strip('"') for tag in tags or ())
+    return tags and frozenset(tag if tag == "*" else f'"{tag}"' for tag in bare)
 
 
 def parse_date(text: str | None) -> int | None:

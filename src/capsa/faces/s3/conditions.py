@@ -19,7 +19,7 @@ def validators_of(version: VersionEntry) -> Validators:
 
 def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str = "") -> bool:
     """Whether a reader has this version already; raises if it insists on another. Its headers begin with `prefix`."""
-    if not (conditions := Conditions.parse(headers, reads=True, prefix=prefix)):
+    if not (conditions := Conditions.parse(headers, reads=True, prefix=prefix).with_quotes()):
         return False
     _insist(conditions.is_expected(current := validators_of(version)))
     return conditions.is_known(current)
@@ -32,7 +32,7 @@ def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
 
 def write_condition(headers: Mapping[str, str]) -> Condition | None:
     """Return what a request insists on of the object that it overwrites."""
-    conditions = Conditions.parse(headers, reads=False)
+    conditions = Conditions.parse(headers, reads=False).with_quotes()
 
     def check(version: VersionEntry | None) -> None:
         if version is None and conditions.match is not None:
@@ -48,7 +48,7 @@ def delete_condition(etag: str | None, modified: float | None, size: str | None)
 
     def check(version: VersionEntry | None) -> None:
         if version is not None:
-            _insist(Conditions(parse_tags(etag)).is_expected(validators_of(version)))
+            _insist(Conditions(parse_tags(etag)).with_quotes().is_expected(validators_of(version)))
             _insist(wanted_size in (None, version.size) and (modified is None or int(modified) == modified_at(version)))
 
     return None if (etag, modified, size) == (None, None, None) else check
