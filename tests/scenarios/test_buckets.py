@@ -9,6 +9,7 @@ from unittest import mock
 
 import pytest
 
+from capsa.core.bucket.network_state import parse_names
 from capsa.core.claims import make_release
 from capsa.core.control.commands import BinEmptied, Done, EmptyBin, EndClaims
 from capsa.core.control.status import Holders, HoldersReply, Status, StatusReply
@@ -102,6 +103,27 @@ def test_without_its_bucket_a_node_is_offline_and_has_lost_nothing(trouble, seco
         ann, cloud = await friends.status("ann"), await friends.status("cloud")
         assert not (ann.away or ann.distrusted or cloud.missed or cloud.damaged or cloud.failure)
         assert sum(len(data) for name, data in segments(friends.bucket).items() if name not in before) < 30_000
+
+    scenario(main)
+
+
+@pytest.mark.full
+def test_members_and_heads_are_written_after_changes_at_a_bounded_rate():
+    async def main(friends):
+        def names():
+            return parse_names(friends.bucket.objects)
+
+        await asyncio.sleep(400)
+        [before] = names()
+        for number in range(6):
+            await friends.put(f"note {number}", 100)
+            await asyncio.sleep(30)
+        await asyncio.sleep(400)
+        [after] = names()
+        assert 1 <= after.number - before.number <= 2
+        await friends.circle.host("cloud").restart()
+        await asyncio.sleep(700)
+        assert names() == [after]
 
     scenario(main)
 

@@ -106,6 +106,8 @@ class Label(StrEnum):
     LINE_CHECK = "capsa/1 line check"
     # The key under which the network's nodes announce themselves in a local network (HKDF info, from its secret).
     LAN = "capsa/1 lan"
+    # The keys that encrypt the key of the members and heads in a bucket (HKDF info, from the network's secrets).
+    NETWORK_STATE = "capsa/1 network state"
     # The key by which a device is dialled over QUIC (HKDF info, from the device's seed).
     QUIC = "capsa/1 quic"
     # The Noise prologue, followed by the network id.

@@ -33,6 +33,7 @@ from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.peer_stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
+from capsa.node.store.network_state import NetworkStateWriter
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import Clock, Entropy, Workers, wait_at_most
 from capsa.stores.bucket.base import Bucket
@@ -140,6 +141,8 @@ class Node:
             group.create_task(replication.run())
             if config.serving:
                 group.create_task(maintenance.run())
+            if context.storage.bucket is not None and not config.read_only:
+                group.create_task(NetworkStateWriter(context, peers).run())
             if peers.members.admitted:  # an invite made now has to say where this node listens
                 await wait_at_most(config.timing.ask, peers.listeners.announced)
             ready(Ready(config.node, peers.listeners.addresses()))

@@ -8,6 +8,7 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.api.home.bucket_settings import check_endpoint, check_store, parse_credentials
+from capsa.core.bucket.network_state import open_network_state, parse_names
 from capsa.core.bucket.objects import decode_summary, parse_name
 from capsa.core.bucket.writers import parse_writer
 from capsa.core.targets.layout import Descriptor, parse_state_names
@@ -18,6 +19,7 @@ from tests.fuzz.targets.notes import vectors_of
 _VECTORS: Final = vectors_of("bucket")
 _TARGET: Final = vectors_of("targets")
 _NAME: Final = parse_name(_VECTORS["name"])
+_STATE: Final = vectors_of("network_state")
 
 
 def _summary(data: bytes) -> None:
@@ -39,6 +41,11 @@ def _state(data: bytes) -> None:
     assert open_state(data, bytes.fromhex(_TARGET["key"]), name).founding == b"founding"
 
 
+def _network_state(data: bytes) -> None:
+    state = open_network_state(data, [bytes.fromhex(_STATE["secrets"][1])], *parse_names([_STATE["name"]]))
+    assert [head.hex() for head in state.heads] == _STATE["heads"]
+
+
 def _address(data: bytes) -> None:
     check = check_store if data.startswith(b"s") else check_endpoint
     assert check(checked := check(data.decode(errors="surrogateescape"))) == checked
@@ -53,6 +60,7 @@ TARGETS: Final = [
     Target("name in a bucket", _name, lambda: [_VECTORS["name"].encode(), _VECTORS["marker"].encode()], 1_000),
     Target("descriptor of a target", _descriptor, lambda: [_TARGET["descriptor"].encode()], 1_000),
     Target("state on a target", _state, lambda: [bytes.fromhex(_TARGET["state"])], 1_000),
+    Target("members in a bucket", _network_state, lambda: [bytes.fromhex(_STATE["sealed"])], 1_000),
     Target("address of a bucket", _address, lambda: [b"s3://pool/a/b", b"https://example.net:9000/s3"], 1_000),
     Target("key of a bucket", _credentials, lambda: [b"[default]\naccess_key = a\nsecret_key = 'b' # c\n"], 1_000),
 ]

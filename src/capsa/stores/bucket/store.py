@@ -144,6 +144,20 @@ class BucketStore(SegmentStore):
         return self._context.requests.usage
 
     @property
+    def requests(self) -> Requests:
+        """Return the way to other objects below the prefix. Call `hold` before writing any."""
+        return self._context.requests
+
+    @property
+    def has_prefix(self) -> bool:
+        """Whether this process has written its marker, and the bucket answers."""
+        return self._lease.since < math.inf and self._lease.refusal is None and self.outage is None
+
+    async def hold(self) -> None:
+        """Raise unless this process may write to the prefix."""
+        await self._lease.hold()
+
+    @property
     def spool_size(self) -> int:
         """Return the bytes that are not in the bucket yet."""
         return self._uploader.size

@@ -1,0 +1,77 @@
+"""Keep the members and all owners' heads in this node's bucket (`capsa.core.bucket.network_state`)."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.bucket.network_state import KEY_SIZE, NetworkState
+from capsa.core.signatures import encode_signed
+from capsa.errors import CapsaError
+from capsa.node.context import Component, NodeContext
+from capsa.node.peer_stack import PeerStack
+from capsa.runtime import loop_time
+from capsa.stores.bucket.network_state import list_network_states, replace_network_states
+
+_LOOK_SECONDS: Final = 20.0
+"""Between looks for changes, which need no request."""
+_REST_SECONDS: Final = 300.0
+"""After each write."""
+_RETRY_SECONDS: Final = 1800.0
+_LIST_SECONDS: Final = 86400.0
+"""Between listings while nothing changes: somebody may have deleted the object."""
+_ENDING_SECONDS: Final = 5.0
+
+_log = logging.getLogger(__name__)
+
+
+class NetworkStateWriter(Component):
+    """Writes only while this process has the prefix anyway, so a command that only reads writes nothing."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        super().__init__(context)
+        self._members = peers.members
+        self._secrets = peers.secrets
+        self._stored = ""
+        """The fingerprint of the newest object."""
+        self._list_at = -math.inf
+
+    async def run(self) -> None:
+        """Follow changes until cancelled, and write the last ones then."""
+        try:
+            while True:
+                await asyncio.sleep(_LOOK_SECONDS)
+                try:
+                    if await self._update():
+                        await asyncio.sleep(_REST_SECONDS)
+                except CapsaError as error:
+                    _log.warning("storing the list of members in the bucket postponed: %s", error.message)
+                    await asyncio.sleep(_RETRY_SECONDS)
+        except asyncio.CancelledError:
+            with suppress(CapsaError, TimeoutError):
+                async with asyncio.timeout(_ENDING_SECONDS):
+                    await self._update()
+            raise
+
+    async def _update(self) -> bool:
+        """Write the state unless the bucket has it; return whether it was written."""
+        bucket, gossip, secrets = self._storage.bucket, self._members.gossip, self._secrets.held
+        if bucket is None or not bucket.has_prefix:
+            return False
+        state = NetworkState(
+            tuple(map(encode_signed, gossip.statements())),
+            tuple(record.signed for record in gossip.records()),
+            tuple(head.signed for head in gossip.heads()),
+        )
+        fingerprint = state.fingerprint(secrets)
+        if fingerprint == self._stored and loop_time() < self._list_at:
+            return False
+        names = list(await list_network_states(bucket.requests))
+        if is_new := not names or names[-1].fingerprint != fingerprint:
+            await bucket.hold()
+            await replace_network_states(bucket.requests, names, state, secrets, self._entropy.take(KEY_SIZE))
+        self._stored, self._list_at = fingerprint, loop_time() + _LIST_SECONDS
+        return is_new

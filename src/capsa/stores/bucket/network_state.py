@@ -1,0 +1,53 @@
+"""List, read and replace the objects of `capsa.core.bucket.network_state`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.bucket.network_state import (
+    FOLDER,
+    SIZE_MAX,
+    NetworkState,
+    NetworkStateName,
+    open_network_state,
+    parse_names,
+    seal_network_state,
+)
+from capsa.errors import IntegrityError
+from capsa.stores.bucket.base import BucketError, ObjectInfo
+from capsa.stores.bucket.requests import Requests
+
+_LISTED_MAX: Final = 100_000
+_UPLOAD_RATE: Final = 50_000
+"""Bytes a second that a first attempt must reach."""
+
+
+async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]:
+    """Return the size of each state, the oldest first. There are several only if deleting failed."""
+    sizes, page = dict[str, int](), list[ObjectInfo]()
+    while len(sizes) < _LISTED_MAX and (page := await requests.page(FOLDER, page)):
+        sizes.update((one.name, one.size) for one in page)
+    return {name: sizes[str(name)] for name in parse_names(sizes)}
+
+
+async def read_network_state(requests: Requests, secrets: Sequence[bytes]) -> NetworkState:
+    """Return the newest intact state; raises as `open_network_state`."""
+    for name, size in reversed((await list_network_states(requests)).items()):
+        if 0 < size <= SIZE_MAX and (found := await requests.get(str(name), 0, size)):
+            with suppress(IntegrityError):
+                return open_network_state(found[0], secrets, name)
+    raise IntegrityError("The list of members in this bucket is damaged.", "Recover from a member, or another store.")
+
+
+async def replace_network_states(
+    requests: Requests, older: Sequence[NetworkStateName], state: NetworkState, secrets: Sequence[bytes], key: bytes
+) -> None:
+    """Write a state under a random `key`, and only then delete the `older` ones."""
+    name = NetworkStateName(older[-1].number + 1 if older else 1, state.fingerprint(secrets))
+    data = seal_network_state(state, secrets, name, key)
+    await requests.put(str(name), [data], len(data) / _UPLOAD_RATE)
+    with suppress(BucketError):  # a key that may not delete can still store
+        for one in older:
+            await requests.delete(str(one))
