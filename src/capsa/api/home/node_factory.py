@@ -122,7 +122,7 @@ def make_node(
         upload=upload,
         router=SystemRouterLink(workers) if serving else None,
         bucket=bucket,
-        places=SystemPlaces(settings.tls_authorities),
+        places=SystemPlaces(settings.tls_authorities, home.root),
     )
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -33,15 +33,20 @@ def writable_copy(home: Home) -> Iterator[Home]:
     try:
         with tempfile.TemporaryDirectory(prefix="capsa-", ignore_cleanup_errors=True) as folder:
             root = Path(folder)
-            store = FOLDER if (home.root / FOLDER).exists() else "store"
-            segments = f"{store}/segments"
-            (root / segments).mkdir(parents=True)
-            names = [*_AS_THEY_ARE, *(f"{segments}/{path.name}" for path in (home.root / segments).iterdir())]
-            for name in names:
+            borrow_files(home.root, root, FOLDER if (home.root / FOLDER).exists() else "store", _DATABASES)
+            for name in _AS_THEY_ARE:
                 (root / name).symlink_to(home.root / name)
-            for name in (f"{database}{added}" for database in _DATABASES for added in _ADDED):
-                if (home.root / name).exists():
-                    shutil.copyfile(home.root / name, root / name)
             yield replace(home, root=root)
     except OSError as error:
         raise from_os_error(error, f"The home {home.root} cannot be read without space for temporary files") from None
+
+
+def borrow_files(home: Path, copy: Path, store: str, databases: Sequence[str]) -> None:
+    """Link the segments of a home's `store` into an empty folder, and copy its `databases`; raises `OSError`."""
+    segments = f"{store}/segments"
+    (copy / segments).mkdir(parents=True)
+    for path in (home / segments).iterdir():
+        (copy / segments / path.name).symlink_to(path)
+    for name in (f"{database}{added}" for database in databases for added in _ADDED):
+        if (home / name).exists():
+            shutil.copyfile(home / name, copy / name)

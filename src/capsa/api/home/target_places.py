@@ -6,7 +6,7 @@ import os
 import re
 import sys
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -14,8 +14,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
+from capsa.api.home.other_home import borrow_home
 from capsa.core.control.targets import TargetAddress
 from capsa.stores.bucket.base import Bucket
+from capsa.stores.targets.contents import Borrowed
 from capsa.stores.targets.directory import DirectoryBucket
 
 _MOUNTS_MAX: Final = 256
@@ -28,7 +30,8 @@ _NO_DISKS: Final = re.compile(
 class SystemPlaces:
     """The `Places` of this computer. `authorities` is the file of further certificates to trust."""
 
-    def __init__(self, authorities: str | None = None) -> None:
+    def __init__(self, authorities: str | None = None, home: Path | None = None) -> None:
+        self._home = home
         self._authorities = authorities
         self._buckets: dict[tuple[TargetAddress, str], Bucket] = {}
 
@@ -50,6 +53,12 @@ class SystemPlaces:
         bucket = S3Bucket(store, address.endpoint, region, credentials, read_authorities(self._authorities))
         bucket.check()
         return bucket
+
+    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
+        assert self._home is not None, "only a node borrows"
+        return borrow_home(
+            None if address.is_bucket else Path(os.fsdecode(address.location)), self._home / "recovering"
+        )
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
         if address.is_bucket or address.mount == b"/":

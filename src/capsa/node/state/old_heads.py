@@ -48,6 +48,12 @@ class OldHeads:
         heads = fitting(self._last(device, [at for at in times if at < time]) for device, times in devices)
         return heads, devices[0][1][0] if devices else 0
 
+    def of(self, owner: OwnerId) -> list[tuple[int, bytes]]:
+        """Return all heads of an owner with the Unix times of their arrival, each device's in their order."""
+        devices = self._arrivals(f"{_PREFIX}{owner.hex()} ").items()
+        keys = ((at, key) for device, times in devices for at in times for key in reversed(_keys(device, at)))
+        return [(at, signed) for at, key in keys if (signed := self._database.value(key))]
+
     def _last(self, device: str, times: list[int]) -> list[bytes]:
         """Return the last heads that came at some times, the newest first."""
         keys = [_keys(device, at)[0] for at in reversed(times[-TOLD_MAX:])]

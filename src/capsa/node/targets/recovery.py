@@ -127,6 +127,17 @@ class TargetRecovery(Component):
                 await self._storage.store.claim(part)
                 progress.lacking.update(await self._storage.store.missing(list(blocks)))
 
+    async def take_released(self, store: SegmentStore, digests: Sequence[bytes], progress: Progress) -> None:
+        """After `take_claims`, copy the blocks of released claims that a store still has in its bin."""
+        for digest in digests:
+            with suppress(IntegrityError, NotFoundError):
+                if released := set(await store.released_in(digest)):
+                    part, copied = self._storage.parse_part(await store.part(digest)), progress.copied
+                    blocks = {block: item.claim for block, _, item in part.blocks if item.claim in released}
+                    await self._take_blocks(store, part, blocks, progress, None)
+                    if progress.copied > copied:
+                        await self._storage.store.claim(part)
+
     async def _take_blocks(
         self,
         store: SegmentStore,

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Final, Protocol
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control.targets import TargetAddress
@@ -23,6 +24,7 @@ from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
 from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, silence
 from capsa.stores.bucket.requests import Requests
+from capsa.stores.disk import Disk
 
 _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
@@ -30,6 +32,13 @@ _OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-"
 """The options of a store in a bucket that errors name, and those of a target in their place."""
 _STATES_MAX: Final = 1_000_000
 _FIRST_READ_SIZE: Final = 1024 * 1024
+
+
+class Borrowed(Struct, frozen=True):
+    """A temporary disk on which another node's store can be opened, and the statements that its home was made with."""
+
+    disk: Disk
+    statements: tuple[bytes, ...] = ()
 
 
 class Places(Protocol):
@@ -41,6 +50,10 @@ class Places(Protocol):
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
         """Return the other addresses that a target would have if its disk were mounted at another place."""
+        ...
+
+    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
+        """Return a view of the data directory at an address, which stays unchanged; for a bucket, an empty disk."""
         ...
 
 

@@ -1,0 +1,39 @@
+"""Open the data directory of another computer, to recover from it. It is only read, and its keys are not."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+from capsa.api.home.folder import Home
+from capsa.api.home.read_only import borrow_files
+from capsa.errors import HomeError, from_os_error
+from capsa.stores.disk import BorrowingDisk
+from capsa.stores.targets.contents import Borrowed
+
+
+@asynccontextmanager
+async def borrow_home(other: Path | None, scratch: Path) -> AsyncIterator[Borrowed]:
+    """Make the folder `scratch` for the context: with a data directory's store and state, or else empty."""
+
+    def lay_out() -> Borrowed:
+        shutil.rmtree(scratch, ignore_errors=True)  # of a process that was killed
+        scratch.mkdir(mode=0o700)
+        if other is not None:
+            borrow_files(other, scratch, "store", ("state.db", "store/index.db"))
+            with suppress(HomeError):  # state.db may have these statements, too
+                return Borrowed(BorrowingDisk(scratch), Home.open(other).credentials().statements)
+        return Borrowed(BorrowingDisk(scratch))
+
+    try:
+        try:
+            borrowed = await asyncio.to_thread(lay_out)
+        except OSError as error:
+            hint = "Check that you may read all of it, and that this computer's disk has space."
+            raise from_os_error(error, f"The index of {other or 'the bucket'} cannot be copied", hint) from None
+        yield borrowed
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
