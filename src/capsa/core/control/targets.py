@@ -115,7 +115,9 @@ class Task(IntEnum):
     COLLECT = 2
     """Update it, and delete what has been in its bin for long enough. The command vouches that this is safe."""
     RECOVER = 3
-    """Take in the catalogs and claims of all computers that use it. The blocks stay there."""
+    """Take in the catalogs and claims of all computers that use it. The blocks stay there.
+
+    With an address in place of an id, copy the owner's data from that node's data directory or bucket prefix."""
     IMPORT = 4
     """Take the blocks that this node should hold from another member's target, which has only an address."""
     REMOVE = 5

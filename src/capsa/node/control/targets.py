@@ -83,7 +83,9 @@ class TargetHandlers(Component):
 
     async def _run(self, job: _Job, message: t.WorkOnTarget) -> None:
         try:
-            if message.task is not t.Task.IMPORT:
+            if message.task is t.Task.RECOVER and message.address is not None:
+                await self._keeper.recover_other_store(message.address, job.progress)
+            elif message.task is not t.Task.IMPORT:
                 await self._keeper.work(message.task, message.id, job.progress)
             elif message.address is not None:
                 await self._keeper.seed(message.address, job.progress)

@@ -22,6 +22,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.eviction import LocalCopyEviction
+from capsa.node.targets.other_stores import OtherStoreRecovery
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import TargetRecovery, marks_of
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
@@ -60,6 +61,7 @@ class TargetKeeper(Component, TaskOwner):
         self._members = peers.members
         self._inheritance_search = replication.inheritance_search
         self.recovery = TargetRecovery(context, peers, replication.releases, registry)
+        self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._updater = TargetUpdater(context, peers, replication.fetcher, registry, self.recovery)
         self._collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, registry, self._updater)
@@ -178,6 +180,11 @@ class TargetKeeper(Component, TaskOwner):
         await self.registry.remove(site.id)
         await site.forget()
         del self._sites[site.id]
+
+    async def recover_other_store(self, address: TargetAddress, progress: Progress) -> None:
+        """Take in the owner's data from another node's data directory or bucket."""
+        await self._other_stores.recover(address, progress)
+        self._inheritance_search.wake()
 
     async def seed(self, address: TargetAddress, progress: Progress) -> None:
         """Import another member's target."""
