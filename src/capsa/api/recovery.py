@@ -13,6 +13,7 @@ from capsa.api.members.replacement import replace_computer
 from capsa.api.results import RecoveredHome
 from capsa.api.schedule.backups import list_backups
 from capsa.api.targets.addresses import BucketArguments, parse_address
+from capsa.api.targets.other_stores import find_other_store
 from capsa.api.targets.recovery import find_target_source
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.keys import OwnerKeys
@@ -36,7 +37,8 @@ def recover(
     `name` is what others see of this computer; without one, that is its owner's. `replaces` names a lost computer, as
     for `Client.replace`; if that raises, the home stays. A repeat in the same folder asks all members again.
 
-    With a `source`, no member need answer, and a target needs no card. `service` says how its bucket is reached.
+    With a `source`, no member need answer. It is a target, which needs no card, or another node's data directory or
+    prefix in a bucket. `service` says how a bucket is reached.
     """
     contact, entropy = parse_card_or_invite(card) if card or source is None else None, read_phrase(phrase)
 
@@ -61,8 +63,11 @@ async def find_source(
     """Return the store at a place, and the card of its network: the given one, which may be newer, or its own."""
     address = await parse_address(place, service)
     if (target := await find_target_source(address, OwnerKeys.from_entropy(entropy), progress)) is None:
+        if other := await find_other_store(address, card, progress):
+            return other, other.card
         raise NotFoundError(
-            f"There is no target in {place}.", "Give the folder that has the folder capsa-target in it."
+            f"There is no target in {place}, and no store of a node.",
+            "Give the folder that has the folder capsa-target in it, a data directory, or a bucket node's prefix.",
         )
     if card is not None and card.network != target.card.network:
         raise RefusedError("The card and the target belong to different networks.", "Leave out the card.")

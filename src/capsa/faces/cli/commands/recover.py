@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from argparse import ArgumentParser, Namespace
 from contextlib import AbstractAsyncContextManager
@@ -42,13 +43,16 @@ EXPLANATION: Final = (
     "here appears on the other devices. If fewer than three members answer, very recent files may be missing: "
     "repeat the command when more are online.\n\n"
     "--from recovers from a target, with the words alone, and no member need answer. The target is only read. Keep it "
-    "plugged in until your files are restored.\n\n"
+    "plugged in until your files are restored. With a kit or a card, --from also takes the data directory of a dead "
+    "computer, or the prefix of a node that stored in a bucket, and copies your data from there. Repeat it with "
+    "another store if blocks are missing.\n\n"
     "--replaces revokes a lost computer of yours for good, unless it still answers. This one goes on with its folders, "
     "for --mirror, snapshots and backups. At a terminal you are asked; --replaces '' means none."
 )
 EXAMPLES: Final = (
     ("capsa recover --from /media/usb", "from a disk that was a target; asks for the 24 words"),
     ("capsa recover --kit kit.txt --name laptop", "with a recovery kit, which has the words and a card"),
+    ("capsa recover --kit kit.txt --from /mnt/ben/capsa", "from the data directory of a friend's dead computer"),
     ("capsa recover --kit kit.txt card.txt", "with another member's card, if the kit's is too old"),
     ("capsa recover --phrase-file words.txt capsa-card:…", "with a card, and the 24 words in a file"),
     ("capsa recover --replaces laptop", "in a home that is there: take the place of a lost computer"),
@@ -68,7 +72,7 @@ def add_options(parser: ArgumentParser) -> None:
         "--phrase-file", type=expanded, metavar="F", help="a file with the 24 words ('-': stdin); default: ask"
     )
     parser.add_argument(
-        "--from", dest="source", metavar="TARGET", help="a folder or s3://BUCKET/PREFIX to recover from"
+        "--from", dest="source", metavar="PLACE", help="a target, a data directory or s3://BUCKET/PREFIX to read"
     )
     add_service(parser)
     parser.add_argument("--name", default="", metavar="N", help="a name for this computer, such as laptop")
@@ -214,6 +218,8 @@ def _card_text(given: str | None) -> str:
     """Return the card as it was given: itself, within an invite, or in a file; on stdin for `-` or nothing."""
     if given in (None, STDIN):
         return read_or_paste(STDIN, "the contact card")
+    if os.path.isdir(given):  # noqa: PTH112 - unlike `Path`, this does not raise for a long card
+        raise UsageError(f"{given} is a folder, not a contact card.", "To recover from it, give it with --from.")
     return read_pasted(given, "a contact card")
 
 

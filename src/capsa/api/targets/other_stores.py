@@ -1,0 +1,122 @@
+"""Recover from the store of a node that is gone: its data directory, or its prefix in a bucket. This needs a card."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.folder import Home
+from capsa.api.home.target_places import SystemPlaces
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.targets.tasks import run_task
+from capsa.client.needs.walk import NeededData
+from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.bucket.objects import OBJECTS
+from capsa.core.control.claims import Whereabouts, WhereaboutsReply
+from capsa.core.control.targets import TargetAddress, Task
+from capsa.core.ids import BlockId
+from capsa.core.members.cards import ContactCard
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.text.quantities import count_of, show_age
+from capsa.errors import CapsaError, HomeInUseError, NotFoundError, RefusedError, UsageError
+from capsa.runtime import loop_time
+from capsa.stores.bucket.base import FOLDER
+from capsa.stores.bucket.network_state import list_network_states
+from capsa.stores.bucket.requests import Requests
+
+_COUNT_SECONDS: Final = 20.0
+_NEEDS_CARD: Final = "Give your recovery kit with --kit, or any member's contact card as CARD."
+
+
+@dataclass(frozen=True, slots=True)
+class OtherStore:
+    """A `RecoverySource`, and the card that was given with it."""
+
+    address: TargetAddress
+    card: ContactCard
+    progress: Progress = ignore_progress
+
+    async def read_into(self, connection: HomeConnection) -> Sequence[str]:
+        place = os.fsdecode(self.address.location)
+        if os.path.realpath(connection.home.root) == place:  # noqa: ASYNC240
+            raise UsageError("A data directory cannot be recovered into itself.", "Choose a new folder with --home.")
+        done = await run_task(connection, Task.RECOVER, address=self.address, progress=self.progress)
+        age = show_age(max(0.0, connection.clock.now() - done.as_of))
+        notes = [f"The newest list of your files in {place} is from {show_moment(done.as_of)}, {age} ago."]
+        if lacking := max(done.lacking, await _count_missing_beginnings(connection)):
+            notes.append(
+                f"At least {count_of(lacking, 'block')} of your files could not be found there; 'capsa verify' "
+                "names the files. To add the rest, repeat the command with another store, or when members are online."
+            )
+        return notes
+
+
+async def _count_missing_beginnings(connection: HomeConnection) -> int:
+    """Count the needed files and pages whose first block is not here: a holder has no claims for most of these.
+
+    It is a lower bound, so once some were found, it does not wait long for members that are off.
+    """
+    missing, batch, give_up = 0, set[BlockId](), loop_time() + _COUNT_SECONDS
+
+    async def count() -> None:
+        nonlocal missing
+        missing += len(batch) - len((await connection.link.ask(Whereabouts(tuple(batch)), WhereaboutsReply)).here)
+        batch.clear()
+
+    with suppress(CapsaError):  # the recovery names a list of files that cannot be read
+        async for need in (await NeededData.open(connection.link, await connection.contents())).everything():
+            batch.add(need.block)
+            if len(batch) == LIST_MAX:
+                await count()
+            if missing and loop_time() > give_up:
+                break
+    await count()
+    return missing
+
+
+async def find_other_store(
+    address: TargetAddress, card: ContactCard | None, progress: Progress = ignore_progress
+) -> OtherStore | None:
+    """Return the node's store at an address, or None if there is none; raises if it is of no use with this card."""
+    place = os.fsdecode(address.location)
+    if not await (_has_bucket_store(address) if address.is_bucket else asyncio.to_thread(_has_home, Path(place), card)):
+        return None
+    if card is None:
+        raise UsageError(f"{place} is the store of a node, not a target, so the words are not enough.", _NEEDS_CARD)
+    return OtherStore(address, card, progress)
+
+
+async def _has_bucket_store(address: TargetAddress) -> bool:
+    requests = Requests(SystemPlaces().open(address), SystemClock(), SystemEntropy())
+    if await list_network_states(requests):
+        return True
+    if await requests.page(OBJECTS):
+        raise NotFoundError(
+            "This prefix has a node's blocks, but no list of members, which capsa 0.3.0 and older did not store there.",
+            "Recover without --from while another member is online, or from that member's data directory.",
+        )
+    return False
+
+
+def _has_home(root: Path, card: ContactCard | None) -> bool:
+    if not Home.exists(root):
+        return False
+    home = Home.open(root)
+    if card is not None and card.network != home.network:
+        raise RefusedError(f"The card and {root} belong to different networks.", "Use the kit of that network.")
+    if home.is_held():
+        raise HomeInUseError(
+            f"A node is running in {root}.", "Recover without --from, so that this node answers; or stop it first."
+        )
+    if (root / FOLDER).exists():
+        raise RefusedError(
+            f"The node of {root} keeps its blocks in a bucket.", "Give --from the store that its capsa.toml names."
+        )
+    return True
