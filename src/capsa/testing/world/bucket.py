@@ -41,7 +41,7 @@ class SimBucket:
         self.trouble: Callable[[str, str], Trouble | None] = lambda method, name: None
         self.requests = Counter[str]()
         self.downloaded = 0
-        self._latency_s = latency_s
+        self.latency_s = latency_s
         self.upload_rate = upload_rate
         self._line = asyncio.Lock()
 
@@ -78,7 +78,7 @@ class SimBucket:
     @asynccontextmanager
     async def _request(self, method: str, name: str) -> AsyncIterator[None]:
         self.requests[method] += 1
-        await asyncio.sleep(self._latency_s / 2)
+        await asyncio.sleep(self.latency_s / 2)
         trouble = self.trouble(method, name)
         if trouble is Trouble.BUSY:
             raise BucketError("The bucket's service is busy or down (503).")
@@ -87,4 +87,4 @@ class SimBucket:
         if trouble is Trouble.HANGS:
             await asyncio.Event().wait()
         yield
-        await (asyncio.Event().wait() if trouble is Trouble.UNANSWERED else asyncio.sleep(self._latency_s / 2))
+        await (asyncio.Event().wait() if trouble is Trouble.UNANSWERED else asyncio.sleep(self.latency_s / 2))

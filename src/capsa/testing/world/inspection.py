@@ -93,13 +93,15 @@ def lose_disk(world: World, host: Host) -> None:
 def copy_disk(world: World, disk: SimDisk) -> SimDisk:
     """Return another disk with the same files: a backup."""
     copy = SimDisk(SeededEntropy(world.seed, "copy of a disk"))
-    for folder in ("store", "store/segments"):
+    contents = disk.contents()
+    folders = sorted({"store", "store/segments", *(name.rpartition("/")[0] for name in contents)} - {""})
+    for folder in folders:
         copy.make_folder(folder)
-    for name, content in disk.contents().items():
+    for name, content in contents.items():
         file = copy.open(name, create=True)
         file.write(0, [content])
         file.sync()
         file.close()
-    for folder in ("", "store", "store/segments"):
+    for folder in ("", *folders):
         copy.sync_folder(folder)
     return copy

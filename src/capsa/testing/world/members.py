@@ -34,6 +34,7 @@ from capsa.net.rpc import Reply
 from capsa.net.session import Session
 from capsa.node.app import Node
 from capsa.node.settings import NodeConfig, Timing
+from capsa.testing.world.places import SimPlaces
 from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import Host, World
@@ -65,12 +66,13 @@ class Content(StreamSource):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Member:
-    """An owner and a home; `make_node` is called like `Node`, at each start."""
+    """An owner and a home; `make_node` is called like `Node`, at each start. Without `places`, it has no targets."""
 
     keys: OwnerKeys
     device: DeviceKey
     config: NodeConfig
     make_node: Callable[..., Node] = Node
+    places: SimPlaces | None = None
 
     @property
     def name(self) -> str:
@@ -85,6 +87,7 @@ class Member:
             clock=host.clock,
             entropy=host.entropy,
             workers=host.workers,
+            places=self.places,
         )
         await node.run()
 
@@ -219,6 +222,12 @@ class Circle:
         """Change the settings of a member's node, from its next start on."""
         member = self.members[name]
         self.members[name] = replace(member, config=replace(member.config, **settings))  # type: ignore[arg-type]
+
+    def places(self, name: str) -> SimPlaces:
+        """Return the mount points of a member's computer. Its node has targets from its start after the first call."""
+        places = self.members[name].places or SimPlaces()
+        self.members[name] = replace(self.members[name], places=places)
+        return places
 
     @property
     def network(self) -> NetworkId:
