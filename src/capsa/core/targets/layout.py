@@ -11,9 +11,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
+from blake3 import blake3
 from msgspec import Meta, Struct
 
 from capsa.errors import FormatError, HomeError
@@ -54,17 +56,24 @@ class Descriptor(Struct, frozen=True):
         return f"{FOLDER}/{self.id}"
 
     def encode(self) -> bytes:
-        return msgspec.json.format(msgspec.json.encode(self)) + b"\n"
+        fields = msgspec.to_builtins(self)
+        return msgspec.json.format(msgspec.json.encode(fields | {"checksum": _checksum(fields)})) + b"\n"
 
     @staticmethod
     def parse(data: bytes) -> Descriptor:
         """Raises `FormatError` if it is damaged, and `HomeError` if a newer capsa wrote it."""
-        try:
+        with suppress(msgspec.MsgspecError, UnicodeError, RecursionError):
             if msgspec.json.decode(data, type=_Versioned).version > VERSION:
                 raise HomeError("This target was written by a newer capsa.", "Update capsa on this computer.")
-            return msgspec.json.decode(data, type=Descriptor)
-        except (msgspec.MsgspecError, UnicodeError, RecursionError):
-            raise FormatError(f"The file {DESCRIPTOR} is damaged.") from None
+            fields = msgspec.json.decode(data)
+            if fields.pop("checksum", None) == _checksum(fields):
+                return msgspec.convert(fields, Descriptor)
+        raise FormatError(f"The file {DESCRIPTOR} is damaged.")
+
+
+def _checksum(fields: dict[str, object]) -> str:
+    """A flipped bit in an id leaves valid JSON, and would make the target somebody else's."""
+    return blake3(msgspec.json.encode(fields, order="sorted")).hexdigest(8)
 
 
 class StateName(Struct, frozen=True, order=True):

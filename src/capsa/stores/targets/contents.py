@@ -21,7 +21,7 @@ from capsa.core.targets.layout import (
     parse_state_names,
 )
 from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
-from capsa.errors import CapsaError, FormatError, IntegrityError
+from capsa.errors import CapsaError, FormatError, HomeError, IntegrityError
 from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, silence
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
@@ -30,6 +30,7 @@ _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
 _OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-": "--", "--store ": "the address "}
 """The options of a store in a bucket that errors name, and those of a target in their place."""
+_DESCRIPTOR_COPY: Final = f"{DESCRIPTOR}.copy"
 _STATES_MAX: Final = 1_000_000
 _FIRST_READ_SIZE: Final = 1024 * 1024
 
@@ -103,18 +104,32 @@ async def _read_descriptor(bucket: Bucket) -> Descriptor | None:
         found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
     except BucketError:  # a service names its region, for one, only in a refusal
         found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
-    with suppress(FormatError):
+    with suppress(FormatError, HomeError):  # the damage may be in the version
         if found:
             return Descriptor.parse(found[0])
-    found = await bucket.get(f"{DESCRIPTOR}.copy", 0, DESCRIPTOR_SIZE_MAX) or found
+    found = await bucket.get(_DESCRIPTOR_COPY, 0, DESCRIPTOR_SIZE_MAX) or found
     return Descriptor.parse(found[0]) if found else None
 
 
 async def create_target(requests: Requests, descriptor: Descriptor) -> None:
     """Create a target among the objects at an address. It exists once its descriptor does, which comes last."""
     await requests.put(f"{descriptor.folder}/README.txt", [README])
-    for name in (f"{DESCRIPTOR}.copy", DESCRIPTOR):
+    for name in (_DESCRIPTOR_COPY, DESCRIPTOR):
         await requests.put(name, [descriptor.encode()])
+
+
+async def repair_descriptor(requests: Requests, descriptor: Descriptor) -> None:
+    """Replace a descriptor or its copy if it is damaged. The other one must show that this is still the same disk."""
+
+    async def read(name: str) -> bytes | None:
+        found = await requests.get(name, 0, DESCRIPTOR_SIZE_MAX)
+        with suppress(FormatError, HomeError):
+            return found[0] if found and Descriptor.parse(found[0]) == descriptor else None
+        return None
+
+    for name, other in ((DESCRIPTOR, _DESCRIPTOR_COPY), (_DESCRIPTOR_COPY, DESCRIPTOR)):
+        if await read(name) is None and (intact := await read(other)):
+            await requests.put(name, [intact])
 
 
 async def list_folder(requests: Requests, folder: str) -> AsyncIterator[str]:
