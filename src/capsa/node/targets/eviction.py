@@ -79,8 +79,9 @@ class LocalCopyEviction(Component):
         if ready := [block for block, having in places.items() if is_tight or having >= targets]:
             await self._segments.settle_pending()  # blocks that were fetched back came under no claim
             claims = set[ClaimId]().union(*(await self._segments.claims_on(ready, self._config.owner)).values())
-            async with self._storage.offloading:
-                await self._segments.give_up(ready if claims else [], self._config.owner, sorted(claims))
+            if claims:  # else the blocks have left this disk already
+                async with self._storage.offloading:
+                    await self._segments.give_up(ready, self._config.owner, sorted(claims))
             await self._places.remove(NOWHERE, ready)
 
     async def find_only_on(self, target: str) -> dict[BlockId, int]:
