@@ -12,6 +12,11 @@ _SPARE_STATES: Final = 2
 """The newest states always stay, so that one damaged file does not make the whole target useless."""
 
 
+def binning_time(now: float, states: Sequence[StateName]) -> float:
+    """Return the Unix time at which the bin's period starts: a clock that has fallen behind must not shorten it."""
+    return max([now, *(state.time for state in states)])
+
+
 def ripe_before(now: float, last_upkeep: float, bin_days: int) -> float:
     """Return the Unix time before which a block must have come into the bin to be deleted.
 

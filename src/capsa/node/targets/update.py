@@ -19,6 +19,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
+from capsa.core.targets.deletion import binning_time
 from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
 from capsa.errors import BusyError, CapsaError
@@ -134,7 +135,7 @@ class TargetUpdater(Component):
             await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
             if not progress.lacking:
                 await self._registry.change(site.id, updated=now, heads=marks_of(heads), failure="", lacks=())
-                await self._release(store, [*state.releases, *releases])
+                await self._release(store, [*state.releases, *releases], states)
                 await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
             elif record.lacks and progress.lacking == progress.elsewhere and len(progress.lacking) <= record.lacking:
                 await self._registry.change(
@@ -281,13 +282,13 @@ class TargetUpdater(Component):
                 left = left - ended if left & ended else set()
         return list(found)
 
-    async def _release(self, store: TargetStore, releases: Sequence[bytes]) -> None:
+    async def _release(self, store: TargetStore, releases: Sequence[bytes], states: Sequence[StateName]) -> None:
         """Pass on releases, and move what nothing keeps any more into the target's bin."""
         for signed in releases:
             await store.release(ReleaseNote.parse(signed, self._config.network))
         now = self._clock.now()
         while blocks := await store.collectable(now):
-            await store.bin(blocks, now)
+            await store.bin(blocks, binning_time(now, states))
         await store.flush()
 
     async def scrub(self, store: TargetStore, position: int, size: int | None) -> int:
