@@ -62,7 +62,8 @@ class TargetCollector(Component):
                     break
             while freed := await store.compact():
                 progress.freed += freed
-            await store.flush()
+            with suppress(NoSpaceError):  # the spool keeps it for the next update
+                await store.flush()
             for name in outdated_states(states, now=now, ripe=ripe):
                 await site.requests.delete(str(name))
             await self._delete_unfinished(site, prefix)

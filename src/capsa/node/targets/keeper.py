@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 from collections.abc import Collection, Coroutine, Set
 from contextlib import suppress
 from typing import Any, Final
@@ -30,7 +29,8 @@ from capsa.node.targets.seeding import Seeder
 from capsa.node.targets.site import Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.runtime import TaskOwner, concurrently, loop_time
-from capsa.stores.targets.contents import Places, read_descriptor
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import Places, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError
 
 LOOK_SECONDS: Final = 15.0
@@ -67,7 +67,6 @@ class TargetKeeper(Component, TaskOwner):
         self._eviction = LocalCopyEviction(context, registry, self._updater)
         self._seeder = Seeder(context, peers, replication, maintenance)
         self._sites: dict[str, Site] = {}
-        self._rest_until: dict[str, float] = {}
         self._catching_up: dict[str, asyncio.Task[None]] = {}
         self._worker = PeriodicWorker(self._look, pause=LOOK_SECONDS, log=_log, failure="updating targets postponed")
         self._storage.tier.read = self._read_relied_on
@@ -151,8 +150,10 @@ class TargetKeeper(Component, TaskOwner):
                     raise
                 # A full target gets no releases, but what is in its bin may go.
                 await self._collector.collect(site, descriptor.bin_days, progress)
+                site.reopen()
                 await self._updater.update(site, progress, upkeep=True)
             await self._eviction.catch_up(site)
+            await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
             if task is Task.COLLECT:
                 await self._collector.collect(site, descriptor.bin_days, progress)
         except AbsentError:
@@ -162,7 +163,7 @@ class TargetKeeper(Component, TaskOwner):
             await self._note_failure(site.id, _naming(error, name).message)
             raise
         finally:
-            self._rest_until[site.id] = loop_time() + _REST_SECONDS
+            site.rests_until = loop_time() + _REST_SECONDS
         progress.is_collection_due = self._collector.is_due(site, progress)
         if progress.lacking:
             blocks = count_of(len(progress.lacking), "block")
@@ -217,12 +218,11 @@ class TargetKeeper(Component, TaskOwner):
     async def _catch_up(self, site: Site) -> None:
         """Update a target that is behind: at once if its disk was just plugged in, else after a rest."""
         with suppress(CapsaError):  # the status shows it
-            record, was_present = self.registry.get(site.id), site.is_present
+            record = self.registry.get(site.id)
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if not site.address.is_bucket:
                 await site.locate()
-            is_rested = loop_time() >= self._rest_until.get(site.id, -math.inf) or site.is_present > was_present
-            if not is_rested or (self._is_current(record) and not is_daily):
+            if loop_time() < site.rests_until or (self._is_current(record) and not is_daily):
                 return
             await self.work(Task.UPDATE, site.id, Progress())
             if not site.address.is_bucket and self._is_current(self.registry.get(site.id)):

@@ -54,6 +54,8 @@ class Site(Component):
         self.address = address
         """Where it was seen last."""
         self.is_present = False
+        self.rests_until = -math.inf
+        """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
@@ -85,9 +87,11 @@ class Site(Component):
                     self.move_to(address)
                     break
         self._looked_at, self._prefixes = loop_time(), None
-        self.is_present = found is not None and found.id == self.id
+        was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
             raise failure
+        if not was_present:
+            self.rests_until = -math.inf
         return found
 
     async def _glance(self, address: TargetAddress) -> Descriptor | None:
@@ -98,9 +102,13 @@ class Site(Component):
     def move_to(self, address: TargetAddress) -> None:
         """Use another address from now on."""
         if address != self.address:
-            self.address = address
-            for one in self._open.values():
-                one.is_stale = True
+            self.address, self.rests_until = address, -math.inf
+            self.reopen()
+
+    def reopen(self) -> None:
+        """Have each store opened again for its next user, so that it forgets its failures."""
+        for one in self._open.values():
+            one.is_stale = True
 
     # --- its stores
 
