@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
@@ -11,6 +12,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.targets.tasks import TargetUpdate, update_targets
+from capsa.client.catalog.current import Branch
 from capsa.client.copies.replication import glance_at_summary
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
@@ -24,7 +26,22 @@ async def sync_targets(
 ) -> list[TargetUpdate]:
     """Do as `update_targets`. With unlocked keys, also free the space of what has been in their bins long enough."""
     may_delete = None if connection.opened is None else partial(_is_calm, connection)
-    return await update_targets(connection, names, check=check, may_delete=may_delete, progress=progress)
+    done = await update_targets(connection, names, check=check, may_delete=may_delete, progress=progress)
+    if done and connection.opened is not None and await _join_fork(connection):
+        return await update_targets(connection, names, progress=progress)
+    return done
+
+
+async def _join_fork(connection: HomeConnection) -> bool:
+    """Join the catalog of a disk image with the later one from a target; return whether it had forked.
+
+    A new computer would read only the branch with the higher number.
+    """
+    with suppress(CapsaError):
+        if Branch.BEYOND in (await connection.contents()).branches.values():
+            await connection.files().recorder.transact(lambda _: asyncio.sleep(0))
+            return True
+    return False
 
 
 @asynccontextmanager
