@@ -206,6 +206,8 @@ class Household:
         assert found in self.history[self.history.index(since or self.now) :], f"{found}, not {since or self.now}"
 
     async def until(self, holds, within=120):
-        async with asyncio.timeout(within):
-            while not await holds():
-                await asyncio.sleep(5)
+        for _ in range(within // 5):
+            if await holds():
+                return
+            await asyncio.sleep(5)
+        raise AssertionError(f"not so within {within} seconds")

@@ -24,7 +24,7 @@ from tests.scenarios.household import BIN_DAYS, LARGE, USB, Household, take_inve
 from tests.variants import few
 
 pytestmark = pytest.mark.gate
-full = pytest.mark.full
+full, long = pytest.mark.full, pytest.mark.long
 STRIDE = 12
 """Each variant of a test that interrupts at every request takes one in so many."""
 LOCAL_COPY = few({"no local copy": False, "local copy": True})
@@ -112,7 +112,7 @@ def at_every_request(*ways):
     return pytest.mark.parametrize(
         ("how", "first"),
         [
-            pytest.param(how, first, marks=() if (how, first) == (ways[0], 5) else full)
+            pytest.param(how, first, marks=() if (how, first) == (ways[0], 5) else long if first % 4 != 1 else full)
             for how in ways
             for first in range(STRIDE)
         ],
@@ -355,6 +355,7 @@ def test_a_node_serves_while_a_share_hangs(tell, request_number):
                 assert stored.durable == 2
                 assert await ann.at("ann", take_inventory) == ann.now
                 assert (await ann.circle.put("ben", {"his": b"x" * 5000}))["his"].durable == 2
+            async with asyncio.timeout(5):
                 await ann.lines()
         assert [(one.state, one.failure) for one in syncing.result()] == [("failed", "usb does not answer in time.")]
         await ann.check(since=finished)

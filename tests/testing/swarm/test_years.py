@@ -10,7 +10,16 @@ from capsa.client.snapshots import renewal
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
-from capsa.testing.swarm.years.plans import Act, Does, Feature, Seen, YearsPlan, draw_concurrent, draw_years
+from capsa.testing.swarm.years.plans import (
+    Act,
+    Does,
+    Feature,
+    Seen,
+    YearsPlan,
+    draw_concurrent,
+    draw_without_target,
+    draw_years,
+)
 
 
 def live(*acts, copies=1, friends=("ben",), desks=("home",)):
@@ -145,5 +154,5 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
     ],
 )
 def test_lives_with_a_rare_coincidence_end_well(seed):
-    [account] = run_seeds([seed], jobs=1, workload=YEARS)
+    account = WORKLOADS[YEARS].live(draw_without_target(seed))
     assert not account.invariant, format_account(account)

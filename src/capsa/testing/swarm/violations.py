@@ -40,6 +40,7 @@ class Invariant(StrEnum):
     GREEN_RESTORES = "green means that the snapshots restore without this computer"
     BACKUP_HEALS = "after healing, one backup and repair make the status green, or it names what is lost"
     SPACE_RETURNS = "after everything is removed, holders are nearly empty"
+    TARGET_RECOVERS = "a target alone restores what it had at its last finished update"
     INDEX_REBUILT = "the index is what the segments say"
     BOUNDED = "tasks and memory are bounded"
     ALIVE = "every call ends, and every node goes on"

@@ -26,6 +26,7 @@ For the other rules, an `oracle` sees all disks, without asking any node:
 - `verdicts`, after each act: green means that other computers alone have every file.
 - `troubles`: a revocation says which files it loses.
 - `thief`: all versions and snapshots of the time before a theft come back, as far as friends had them.
+- `targets`: a new computer without network restores from a drive what that had at its last finished update.
 - `ending`: after healing, the verdict counts the files that were destroyed. Once these are removed, it is green, with
   open and with locked keys, and every file has all its copies.
 """

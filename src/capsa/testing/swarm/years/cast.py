@@ -194,6 +194,8 @@ class Cast(Machines):
             bucket = self.platters.buckets[name] = SimBucket(latency_s=0.02)
             member = dataclasses.replace(member, make_node=partial(member.make_node, bucket=bucket))
         self.circle.add(member)
+        if name not in FRIENDS and Feature.TARGET in self.plan.features:
+            self.circle.places(name)
         self.circle.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
         self.circle.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
         if member.config.bootstrap:  # a card or an invite has more addresses than one

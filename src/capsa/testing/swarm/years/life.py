@@ -26,12 +26,14 @@ from capsa.testing.swarm.years.conditions import Conditions
 from capsa.testing.swarm.years.ending import Ending
 from capsa.testing.swarm.years.files import Files
 from capsa.testing.swarm.years.folders import scratch_folder
-from capsa.testing.swarm.years.plans import EVERY_DAY, Act, Does, Seen, YearsPlan
+from capsa.testing.swarm.years.plans import EVERY_DAY, Act, Does, Feature, Seen, YearsPlan
 from capsa.testing.swarm.years.restores import Restores
+from capsa.testing.swarm.years.targets import Targets
 from capsa.testing.swarm.years.thief import Thief
 from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.upkeep import Upkeep
 from capsa.testing.swarm.years.verdicts import Verdicts
+from capsa.testing.world.sources import dice
 from capsa.testing.world.world import World
 
 _CLEARANCE_SHARE: Final = 0.5
@@ -56,6 +58,7 @@ class YearsLife:
         self._restores = restores = Restores(cast, book, conditions, upkeep, troubles, self._verdicts)
         self._ending = Ending(cast, book, files, backups, troubles, self._verdicts, upkeep, restores)
         self._clearance = Clearance(cast, book, conditions, restores)
+        self._targets = targets = Targets(cast, book, restores)
         thief = Thief(cast, book, backups, troubles)
         self._at_a_computer: dict[Does, Callable[[Command, random.Random], Awaitable[bool]]] = {
             Does.PUT: files.put,
@@ -88,6 +91,9 @@ class YearsLife:
             Does.REUNITE: conditions.reunite,
             Does.WRONG_CLOCK: conditions.set_clock_wrong,
             Does.RIGHT_CLOCKS: conditions.correct_clocks,
+            Does.PLUG: targets.plug,
+            Does.UNPLUG: targets.unplug,
+            Does.SYNC: targets.sync,
             Does.LOSE: troubles.lose,
             Does.REPLACE: troubles.replace,
             Does.REVOKE_LOST: troubles.revoke_lost,
@@ -121,10 +127,15 @@ class YearsLife:
         if any(cast.knowledge(home).blocks for home in cast.platters.buckets):
             cast.reached.note(Seen.IN_BUCKET)
         cast.tell("all faults end")
+        if has_target := Feature.TARGET in cast.plan.features:
+            await self._targets.put_away()
         has_ended = await self._ending.check()
+        if has_ended and has_target:
+            await self._targets.fill(dice(cast.plan.seed, "last update of a target"))
         if has_ended and (not cast.plan.is_concurrent or chance.random() < _CLEARANCE_SHARE):
             cast.tell("the owner removes everything")
             await self._clearance.check(chance)
+        await self._targets.check()
 
     async def _follow_routine(self, acts: Sequence[Act], chance: random.Random) -> None:
         """Do one act after the other, then end the lasting faults, and have forked catalogs joined."""

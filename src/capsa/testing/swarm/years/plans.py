@@ -28,6 +28,7 @@ SECONDS: Final = 70.0
 _DEEDS: Final = (2, 5)
 _TROUBLES_MAX: Final = 3
 _SEEDS_PER_THEFT: Final = 6
+_SEEDS_PER_TARGET: Final = 4
 _CONCURRENT_SHARE: Final = 0.2
 _ROUTINE_STEPS_MAX: Final = 150
 _STEPS_MAX: Final = 60
@@ -78,6 +79,9 @@ class Does(StrEnum):
     REUNITE = "all are online again"
     WRONG_CLOCK = "the clock goes wrong"
     RIGHT_CLOCKS = "clocks are set right"
+    PLUG = "plug in the target"
+    UNPLUG = "the target will be pulled"
+    SYNC = "update the target"
 
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
@@ -120,6 +124,8 @@ class Seen(StrEnum):
     HEALED = "one backup and repair made the files safe"
     LOSS_NAMED = "a repair named what is lost"
     EMPTIED = "the holders ended nearly empty"
+    TARGET_COLLECTED = "a target got space back"
+    TARGET_RECOVERED = "a computer recovered from a target alone"
 
 
 class Feature(StrEnum):
@@ -133,6 +139,7 @@ class Feature(StrEnum):
     PACKED_FILES = "most files are large enough for packs"
     SPARSE_PACKS = "one file outlives the others in its pack"
     NO_ALLOWANCE = "full friends also refuse catalog pages"
+    TARGET = "a drive is a target"
 
 
 MUST_HAPPEN: Final = (*Does, *Seen)
@@ -167,6 +174,18 @@ _EPISODES: Final = (
     (Does.PUT, Does.OFFLOAD, Does.WIPE, Does.BACKUP_AGAIN),
 )
 """Acts that take effect in this order. A routine interleaves a few episodes, and leaves some of their acts out."""
+_TARGET_EPISODES: Final = (
+    (Does.PLUG, Does.SYNC),
+    (Does.PLUG,),
+    (Does.SYNC,),
+    (Does.UNPLUG,),
+    (Does.PLUG, Does.UNPLUG, Does.SYNC),
+    (),
+    (),
+)
+"""One of them follows each other act."""
+_COLLECTION: Final = (Does.PLUG, Does.APPLY_RULES, *(Does.DAYS, Does.SYNC) * 3)
+"""Long enough for the bin of a target to expire."""
 _LOSSES: Final = (
     (Does.BACKUP_AGAIN, Does.RESTORE_ELSEWHERE, Does.REPLACE, Does.RESTORE),
     (Does.LOSE, Does.REUNITE, Does.RECOVER, Does.REPLACE, Does.RESTORE, Does.BACKUP),
@@ -212,6 +231,29 @@ class YearsPlan(Struct, frozen=True):
 
 def draw_years(seed: int) -> YearsPlan:
     """Return the plan of a seed."""
+    plan = draw_without_target(seed)
+    return _with_target(plan) if seed % _SEEDS_PER_TARGET == _SEEDS_PER_TARGET - 1 else plan
+
+
+def _with_target(plan: YearsPlan) -> YearsPlan:
+    """Add acts with a target. They have a random stream of their own, so that the other acts stay as they are."""
+    chance, acts = dice(plan.seed, "target of years"), list[Act]()
+    for number, act in enumerate(plan.acts):
+        acts.append(act)
+        desk = act.place if act.place in plan.desks else chance.choice(plan.desks)
+        kinds = chance.choice(_TARGET_EPISODES) if number else _TARGET_EPISODES[0]
+        for later, does in enumerate(kinds, 1):
+            at = 0.0 if act.routine else act.at + later
+            acts.append(replace(_act(chance, at, does, desk), routine=act.routine))
+    if not plan.is_concurrent and chance.random() < 0.5:
+        desk = chance.choice(plan.desks)
+        acts += [Act(0.0, does, desk, chance.randrange(2**32), routine=True) for does in _COLLECTION]
+    acts.sort(key=lambda act: (not act.routine, act.at))
+    return replace(plan, acts=tuple(acts), features=(*plan.features, Feature.TARGET))
+
+
+def draw_without_target(seed: int) -> YearsPlan:
+    """Return the plan of a seed, without the acts of a target."""
     chance, plan = dice(seed, "routine of years"), draw_concurrent(seed)
     features = tuple(feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share)
     if dice(seed, "allowance of years").random() < _NO_ALLOWANCE_SHARE:
