@@ -55,8 +55,9 @@ class LocalCopyEviction(Component):
             await site.locate()
             async with self._updater.writing(site, compare=False) as (store, _, _):
                 blocks = await live_blocks(self._segments, part, self._clock.now())
-                await self._updater.copy_part(site, store, part, blocks, Progress())
+                await self._updater.copy_part(site, store, part, blocks, progress := Progress())
                 await store.flush()
+                site.evicted += progress.copied
                 await self._places.add(site.id, {block: sizes[block] for block in await store.claimed(list(sizes))})
 
     async def catch_up(self, site: Site) -> None:

@@ -142,6 +142,7 @@ class TargetKeeper(Component, TaskOwner):
         name = self.registry.get(site.id).name
         try:
             descriptor = await site.locate()
+            progress.copied, site.evicted = progress.copied + site.evicted, 0
             await self.registry.change(site.id, address=site.address, bin_days=descriptor.bin_days)
             try:
                 await self._updater.update(site, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK)
@@ -225,10 +226,8 @@ class TargetKeeper(Component, TaskOwner):
             if loop_time() < site.rests_until or (self._is_current(record) and not is_daily):
                 return
             await self.work(Task.UPDATE, site.id, Progress())
-            if not site.address.is_bucket and self._is_current(self.registry.get(site.id)):
-                if is_daily:
-                    await self._scrub(site)
-                _log.info("the target %s is up to date, and can be unplugged", record.name)
+            if is_daily and not site.address.is_bucket and self._is_current(self.registry.get(site.id)):
+                await self._scrub(site)
 
     async def _scrub(self, site: Site) -> None:
         async with site.turn, self._updater.writing(site) as (store, _, _):

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from typing import Protocol
 
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote, is_page_claim
 from capsa.core.control.targets import DeviceMark
-from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
+from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, block_id
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Sync
 from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import TargetState
@@ -25,11 +26,19 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
-from capsa.stores.segments import SegmentStore
+from capsa.stores.base import BlockStore
 from capsa.stores.targets.contents import list_states, read_newest_state, read_state
 
 
-async def live_blocks(store: SegmentStore, part: ClaimPart, now: float) -> dict[BlockId, ClaimId]:
+class StoreWithReleases(BlockStore, Protocol):
+    """A store that can tell which of its claims were released."""
+
+    async def released_in(self, part: bytes) -> list[ClaimId]: ...
+
+    async def releases(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]: ...
+
+
+async def live_blocks(store: StoreWithReleases, part: ClaimPart, now: float) -> dict[BlockId, ClaimId]:
     """Return the blocks of a part that are still needed, by the releases in a store, each with one of its claims."""
     released = set(await store.released_in(part.digest))
     items = (item for item in part.items if item.claim not in released or item.retain_until > now)
@@ -41,7 +50,7 @@ def marks_of(heads: Sequence[Head]) -> tuple[DeviceMark, ...]:
     return tuple(DeviceMark(head.device, head.sequence) for head in heads[:LIST_MAX])
 
 
-async def read_blocks(store: SegmentStore, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
+async def read_blocks(store: StoreWithReleases, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
     """Return those of some blocks that a store has intact; together they fit into a message."""
     found = await store.get_several(blocks, PAYLOAD_SIZE_MAX)
     for block in blocks:
@@ -75,7 +84,7 @@ class TargetRecovery(Component):
             await self._registry.change(site.id, updated=progress.as_of, heads=marks_of(heads))
 
     async def take_in(
-        self, site: Site, store: SegmentStore, states: Sequence[StateName], progress: Progress
+        self, site: Site, store: StoreWithReleases, states: Sequence[StateName], progress: Progress
     ) -> list[Head]:
         """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
         if (newest := await read_newest_state(site.requests, states, self._registry.key)) is None:
@@ -108,7 +117,7 @@ class TargetRecovery(Component):
                 await self._on_disk(self._state.database.write, partial(old_heads.add, heads, name.time))
 
     async def take_claims(
-        self, store: SegmentStore, digests: Sequence[bytes], progress: Progress, *, target: str | None
+        self, store: StoreWithReleases, digests: Sequence[bytes], progress: Progress, *, target: str | None
     ) -> None:
         """Take in claim parts with their releases. Without a `target` that keeps them, copy all blocks, too."""
         owner = self._config.owner
@@ -127,7 +136,7 @@ class TargetRecovery(Component):
                 await self._storage.store.claim(part)
                 progress.lacking.update(await self._storage.store.missing(list(blocks)))
 
-    async def take_released(self, store: SegmentStore, digests: Sequence[bytes], progress: Progress) -> None:
+    async def take_released(self, store: StoreWithReleases, digests: Sequence[bytes], progress: Progress) -> None:
         """After `take_claims`, copy the blocks of released claims that a store still has in its bin."""
         for digest in digests:
             with suppress(IntegrityError, NotFoundError):
@@ -140,7 +149,7 @@ class TargetRecovery(Component):
 
     async def _take_blocks(
         self,
-        store: SegmentStore,
+        store: StoreWithReleases,
         part: ClaimPart,
         blocks: Mapping[BlockId, ClaimId],
         progress: Progress,

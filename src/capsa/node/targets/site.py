@@ -56,6 +56,8 @@ class Site(Component):
         self.is_present = False
         self.rests_until = -math.inf
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
+        self.evicted = 0
+        """The bytes that were moved to it since its last update, which reports them as its own."""
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
@@ -90,8 +92,9 @@ class Site(Component):
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
             raise failure
-        if not was_present:
+        if not was_present:  # what is there now may be an older copy of the disk
             self.rests_until = -math.inf
+            self.reopen()
         return found
 
     async def _glance(self, address: TargetAddress) -> Descriptor | None:

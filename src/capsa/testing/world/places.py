@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from capsa.core.control.targets import TargetAddress
-from capsa.errors import NoSpaceError
+from capsa.errors import NoSpaceError, NotFoundError
 from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo
+from capsa.stores.targets.contents import Borrowed
 from capsa.stores.targets.directory import UNFINISHED, AbsentError
 from capsa.testing.world.bucket import SimBucket
 
@@ -81,6 +82,9 @@ class SimPlaces:
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
         return [other for other in map(address_of, self.mounted) if other != address]
+
+    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
+        raise NotFoundError("A simulated drive has no data directory.")
 
 
 class _Folder:
