@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
@@ -62,12 +61,14 @@ class Descriptor(Struct, frozen=True):
     @staticmethod
     def parse(data: bytes) -> Descriptor:
         """Raises `FormatError` if it is damaged, and `HomeError` if a newer capsa wrote it."""
-        with suppress(msgspec.MsgspecError, UnicodeError, RecursionError):
+        try:
             if msgspec.json.decode(data, type=_Versioned).version > VERSION:
                 raise HomeError("This target was written by a newer capsa.", "Update capsa on this computer.")
             fields = msgspec.json.decode(data)
             if fields.pop("checksum", None) == _checksum(fields):
                 return msgspec.convert(fields, Descriptor)
+        except (msgspec.MsgspecError, UnicodeError, RecursionError):
+            pass
         raise FormatError(f"The file {DESCRIPTOR} is damaged.")
 
 
