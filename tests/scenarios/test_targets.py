@@ -146,6 +146,7 @@ def test_an_update_is_interrupted(tell, how, first):
 
 
 @at_every_request("killed", "pulled")
+@full
 def test_a_collection_is_interrupted(tell, how, first):
     async def story(ann, request):
         for key in "abcd":
@@ -170,6 +171,7 @@ def test_a_collection_is_interrupted(tell, how, first):
 
 
 @at_every_request("pulled", "killed")
+@full
 def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
     async def story(ann, request):
         finished, interruption = ann.now, Interruption(ann, how, request)
@@ -192,6 +194,7 @@ def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
 
 @pytest.mark.parametrize("room", few([70_000, 0, 100, 135_000]))
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
+@full
 def test_a_full_target_keeps_its_last_update(tell, room, local_copy):
     @tell
     async def story(ann):
@@ -224,6 +227,7 @@ def test_a_full_target_gets_space_from_its_bin(tell, room):
         await ann.check()
 
 
+@full
 def test_a_read_only_target_is_still_read(tell):
     async def story(ann):
         finished, ann.usb.is_read_only = ann.now, True
@@ -273,6 +277,7 @@ def test_a_check_repairs_a_rotten_object(tell, rot, which):
 @pytest.mark.parametrize("rot", few({name: ROT[name] for name in ("deleted", "truncated", "empty")}))
 @pytest.mark.parametrize("which", few([-1, 0]))
 @pytest.mark.parametrize("restart", few([True, False]))
+@full
 def test_any_update_repairs_an_object_of_the_wrong_size(tell, rot, which, restart):
     @tell
     async def story(ann):
@@ -310,6 +315,7 @@ def test_a_damaged_descriptor_is_repaired(tell, rot):
         await ann.check()
 
 
+@full
 def test_rot_in_the_only_copy_is_reported_until_the_file_is_stored_again(tell):
     async def story(ann):
         damage(ann.usb, max(ann.usb.objects, key=lambda name: len(ann.usb.objects[name])), ROT["flipped"])
@@ -342,6 +348,7 @@ def test_nothing_is_written_to_the_target_of_somebody_else(tell):
 
 
 @pytest.mark.parametrize("request_number", few([8, 0, 2, 4, 6, 10]))
+@full
 def test_a_node_serves_while_a_share_hangs(tell, request_number):
     async def story(ann):
         finished, requests = ann.now, count()
@@ -369,6 +376,7 @@ def test_a_node_serves_while_a_share_hangs(tell, request_number):
 # --- several computers, and several drives
 
 
+@full
 def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell):
     @tell
     async def story(ann):
@@ -436,6 +444,7 @@ def test_a_computer_that_wrote_before_it_became_the_replacement_ends_with_one_pr
 
 
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
+@full
 def test_two_drives_take_turns(tell, local_copy):
     async def story(ann):
         await ann.add(other := SimDrive(), "/media/other")
@@ -473,6 +482,7 @@ def test_a_second_drive_says_what_it_lacks_until_both_are_plugged_in(tell):
 
 
 @pytest.mark.parametrize("restart", few([False, True]))
+@full
 def test_an_old_copy_of_the_drive_is_brought_up_to_date(tell, restart):
     @tell
     async def story(ann):
@@ -490,6 +500,7 @@ def test_an_old_copy_of_the_drive_is_brought_up_to_date(tell, restart):
             await ann.check(drive)
 
 
+@full
 def test_an_old_copy_of_the_drive_does_not_make_the_computer_forget_the_only_copy(tell):
     async def story(ann):
         copy = ann.usb.copy()
@@ -550,6 +561,7 @@ async def add_doomed(ann, **options):
     return sample(added)
 
 
+@full
 def test_the_period_of_the_bin_starts_when_the_target_learns_of_the_release(tell):
     @tell
     async def story(ann):
@@ -569,7 +581,7 @@ def test_the_period_of_the_bin_starts_when_the_target_learns_of_the_release(tell
         await ann.check()
 
 
-@pytest.mark.parametrize("days", few([(0, 400, -399, 1, 1), (-400, 401, 1, 1), (400, -399, 1, 1)], 2))
+@pytest.mark.parametrize("days", few([(-400, 401, 1, 1), (0, 400, -399, 1, 1), (400, -399, 1, 1)]))
 def test_a_clock_that_jumps_deletes_nothing_early(tell, days):
     @tell
     async def story(ann):
@@ -603,6 +615,7 @@ def test_retained_data_stays(tell):
     tell(story, friends=["ben"])
 
 
+@full
 def test_a_computer_that_lacks_data_deletes_nothing(tell):
     @tell
     async def story(ann):
@@ -629,6 +642,7 @@ def test_a_computer_that_lacks_data_deletes_nothing(tell):
 
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
 @pytest.mark.parametrize("days", few([0, 3]))
+@full
 def test_a_file_that_is_stored_again_leaves_the_bin(tell, local_copy, days):
     async def story(ann):
         old = ann.now.files["old"]
@@ -651,6 +665,7 @@ def test_a_file_that_is_stored_again_leaves_the_bin(tell, local_copy, days):
 
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
 @pytest.mark.parametrize("pause", few([0.3, 0.05, 1.0]))
+@full
 def test_puts_and_removals_go_on_during_updates(tell, local_copy, pause):
     async def story(ann):
         old, copies = ann.now.files["old"], []
@@ -704,6 +719,7 @@ def test_a_running_node_catches_up_when_the_drive_returns_elsewhere(tell, away_s
 # --- members
 
 
+@full
 def test_an_old_drive_loses_nothing_newer_and_undoes_no_revocation(tell):
     async def story(ann):
         old_drive, then = ann.usb.copy(), ann.now
@@ -747,6 +763,7 @@ async def check_without_drive(ann):
 
 
 @pytest.mark.parametrize("away_s", few([30, 0]))
+@full
 def test_a_friend_who_is_invited_later_gets_what_is_only_on_the_target(tell, away_s):
     async def story(ann):
         ann.places.pull(ann.usb)
