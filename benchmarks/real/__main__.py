@@ -30,7 +30,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("sections", nargs="*", metavar="SECTION", help=f"{', '.join(SECTIONS)} (all)")
     add("--before", type=Path, metavar="PROGRAM", help="an earlier capsa, to compare the rates of put and get with")
     add("--without-peers", action="store_true", help="leave out restic and Borg")
-    add("--whole", action="store_true", help="tree: all of the source; growth: 500,000 files, too")
+    add("--whole", action="store_true", help="tree: all of the source; growth and target: ten times more, too")
     add("--trees", type=int, default=1, choices=range(1, 27), metavar="N", help="tree: so many different copies (1)")
     add("--nights", type=int, default=365, help="year: how many (365)")
     add("--turns", type=int, default=3, help="linux, growth, media, small: runs that medians are taken of (3)")
@@ -56,7 +56,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     with telling_failures():
         ground.check(options.folder, options.scale * max(_ROOM, options.whole * options.trees * _ROOM_OF_A_WHOLE_TREE))
         wanted = {} if options.without_peers or set(names) <= {"small", "line", "year"} else PACKAGES
-        if set(names) <= {"linux", "growth", "line"}:
+        if set(names) <= {"linux", "growth", "target", "line"}:
             wanted = {name: package for name, package in wanted.items() if name == "restic"}
         peers = {name: package.obtain(options.cache / "tools" / name) for name, package in wanted.items()}
         setup = Setup(

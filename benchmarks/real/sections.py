@@ -22,7 +22,7 @@ from benchmarks.peers.tools import Program
 from benchmarks.processes import FailedError, Place
 from benchmarks.real import inputs
 from benchmarks.real.rows import Row, at_most, cpu, stored
-from benchmarks.real.systems import Capsa, Cost, Peer, capsa
+from benchmarks.real.systems import Capsa, Cost, Peer, backup_to_target, capsa
 from benchmarks.workloads.small import FILE_SIZE, make_tree
 from benchmarks.workloads.uplink import DELAY_SECONDS, RATE
 from tests.later import VARIABLE, set_ahead
@@ -150,7 +150,7 @@ def growth(folder: Path, setup: Setup) -> Iterator[Row]:
                 yield cpu(f"{files:,} files, first backup", systems.backup(source))
                 night = _median([_change_one(systems, source, turn % count) for turn in range(setup.turns)])
                 yield cpu(f"{files:,} files, one changed", night, 0.8 if files == 50_000 else None)
-                yield Row("… largest process, MB", {"capsa": night["capsa"].peak_bytes / 1e6}, "", at_most(200))
+                yield _largest_process(night)
                 systems.capsa.command("du", source.name)  # builds the index of names
                 first, again = (sum(systems.capsa.command("du").cpu.values()) for _ in range(2))
                 costs.append({"one changed": sum(night["capsa"].cpu.values()), "first du": first, "repeated du": again})
@@ -226,6 +226,35 @@ def media(folder: Path, setup: Setup) -> Iterator[Row]:
         yield stored("media", costs := systems.backup(inputs.make_media(room / "media", files)), 1.02)
         yield cpu("media", costs)
     yield from _rates("media", folder, setup, lambda path: inputs.make_media(path, files), (0.95, 0.95))
+
+
+def target(folder: Path, setup: Setup) -> Iterator[Row]:
+    """Back up photos and the source tree to a target; with `whole`, also ten times as many photos."""
+    for files in (300, 3000) if setup.whole else (300,):
+        with ground.room(folder / "media") as room:
+            costs = _to_one_disk(inputs.make_media(room / "media", setup.scaled(files)), setup)
+        rates = {name: cost.stored / 1e6 / cost.seconds for name, cost in costs.items()}
+        yield Row(f"{files:,} photos to a target: MB/s", rates, "restic", Goal(1, True))
+        yield _largest_process(costs)
+    inputs.copy_tree(inputs.source_tree(setup.source, setup.cache), ("",), source := folder / "tree", setup.scale, 0)
+    yield cpu("Linux to a target", costs := _to_one_disk(source, setup), 2)
+    yield stored("Linux to a target", costs, 1.2)
+    yield _largest_process(costs)
+
+
+def _to_one_disk(source: Path, setup: Setup) -> dict[str, Cost]:
+    """Have each system make its first backup of a folder, beside that folder."""
+    os.sync()
+    with ground.room(source.with_name("capsa")) as room:
+        costs = {"capsa": backup_to_target(source, room)}
+    for name, program in setup.peers.items():
+        with ground.room(source.with_name(name)) as room:
+            costs[name] = Peer(name, program, room / name).backup(source)
+    return costs
+
+
+def _largest_process(costs: Mapping[str, Cost]) -> Row:
+    return Row("… largest process, MB", {name: cost.peak_bytes / 1e6 for name, cost in costs.items()}, "", at_most(200))
 
 
 def small(folder: Path, setup: Setup) -> Iterator[Row]:
@@ -314,4 +343,4 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     yield _came_back("year", compacted)
 
 
-SECTIONS = {section.__name__: section for section in (tree, linux, growth, tar, dump, media, small, line, year)}
+SECTIONS = {section.__name__: section for section in (tree, linux, growth, tar, dump, media, target, small, line, year)}

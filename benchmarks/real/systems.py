@@ -15,7 +15,7 @@ from typing import Any
 
 from benchmarks.network import HOLDERS, IDLE_SECONDS, founder, meet, members, new_device
 from benchmarks.peers.tools import Package, Program, clean_environment, from_conda_forge
-from benchmarks.processes import FailedError, Finished, Node, Place, run
+from benchmarks.processes import FailedError, Finished, Home, Node, Place, run
 
 
 def _from_the_system(requirement: str, folder: Path) -> None:
@@ -35,11 +35,12 @@ _LOOKS_MAX = 60
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """What a step took: growth in bytes and CPU seconds, both by their parts, and the largest process in bytes."""
+    """What a step took: growth in bytes and CPU seconds by their parts, the largest process, and the command's time."""
 
     growth: dict[str, int]
     cpu: dict[str, float]
     peak_bytes: int
+    seconds: float
 
     @property
     def stored(self) -> int:
@@ -147,7 +148,8 @@ class Capsa:
         self.settle()
         own_after, others_after = self._cpu()
         cpu = {"command": done.cpu.total, "own node": own_after - own, "holders": others_after - others}
-        return Cost(_growth(before, holder), cpu, max(done.peak_bytes, *(node.peak_bytes for node in nodes)))
+        peak_bytes = max(done.peak_bytes, *(node.peak_bytes for node in nodes))
+        return Cost(_growth(before, holder), cpu, peak_bytes, done.seconds)
 
 
 @contextmanager
@@ -159,6 +161,15 @@ def capsa(folder: Path, place: Place) -> Iterator[Capsa]:
             meet((owner, *holders))
             time.sleep(IDLE_SECONDS)
             yield Capsa(owner, holders, owning)
+
+
+def backup_to_target(source: Path, folder: Path) -> Cost:
+    """Back up from a new home in `folder` to a target beside it, without a local copy and without a running node."""
+    home, target = Home("home", folder / "home"), folder / "target"
+    target.mkdir(parents=True)
+    home.run("--quiet", "init", "--no-passphrase")
+    done = home.run("--quiet", "backup", source, "--to", target, "--local-copy", "no")
+    return Cost(_growth(Counter(), target), {"command": done.cpu.total}, done.peak_bytes, done.seconds)
 
 
 class Peer:
@@ -198,4 +209,4 @@ class Peer:
         before = usage(self._repository)
         done = run([*alone, self._program.path, *quiet, *arguments])
         os.sync()
-        return Cost(_growth(before, self._repository), {"command": done.cpu.total}, done.peak_bytes)
+        return Cost(_growth(before, self._repository), {"command": done.cpu.total}, done.peak_bytes, done.seconds)
