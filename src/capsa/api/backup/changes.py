@@ -13,6 +13,7 @@ from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.results import Copies
+from capsa.api.targets.listing import ask_sole_targets
 from capsa.client.changes.additions import FolderState, find_added, read_state
 from capsa.client.copies.counts import each_copies
 from capsa.client.encode.shedder import can_be_shed
@@ -109,7 +110,7 @@ class FolderChanges:
         unchanged, status = Unchanged(scan.unchanged_files, scan.unchanged_size), await ask_status(connection.link)
         is_troubled = status.underreplicated or status.away or status.damaged or status.failure or status.joining
         wanted = Redundancy(connection.facts.copies if rule.copies is None else rule.copies).wanted
-        is_alone = connection.facts.members < 2 and not (status.damaged or status.failure or status.joining)
+        is_alone = await ask_sole_targets(connection) and not (status.damaged or status.failure or status.joining)
         if is_alone and local_copy is not self._cached.has_remote:  # no comparison could bring further copies
             unchanged.copies, unchanged.remote = Copies(1, wanted), 0 if local_copy else unchanged.size
             return unchanged

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook
@@ -19,6 +21,7 @@ from capsa.api.results import FailedFile
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -140,6 +143,9 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
 async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
     """Update the targets that are present, and add the outcomes to a summary."""
     done.targets = tuple(await sync_targets(connection, progress=order.on_copying))
+    if done.targets and not order.rule.stdin_from:
+        for name in await note_shared_disks(connection, Path(order.rule.folder)):
+            done.warnings += (f"{name} is on the same disk as {order.rule.key}, and would be lost with it.",)
     done.target, done.alone = order.target, connection.facts.members < 2
     if done.snapshot and done.alone and any(one.state == "current" and not one.same_disk for one in done.targets):
         done.snapshot = replace(done.snapshot, lacking=0)

@@ -157,6 +157,19 @@ async def _update(
     return outcome("current", done.copied, done.repaired, freed, elsewhere=done.elsewhere)
 
 
+async def note_shared_disks(connection: HomeConnection, source: Path) -> list[str]:
+    """Note which targets turn out to be on the disk of a folder that is backed up; return their names."""
+    names = []
+    for line in await ask_targets(connection):
+        if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, source):
+            with suppress(CapsaError):
+                await connection.link.ask(
+                    AddTarget(line.address, state_key(connection.keys), shares_disk=True), TargetAdded
+                )
+                names.append(line.name)
+    return names
+
+
 async def remove_target(
     connection: HomeConnection, name: str, *, force: bool = False, progress: Progress = ignore_progress
 ) -> Target:

@@ -101,11 +101,8 @@ class TargetHandlers(Component):
             self._relying = session
             await self._storage.tier.rely_only_on(self._registry.get(message.id).id)
         elif self._relying is session:
-            try:
-                lacking = len(await self._storage.tier.known_damaged())
-            finally:
-                self._stop_relying()
-            await self._registry.change(message.id, lacks=message.lacks, lacking=lacking)
+            self._stop_relying()
+            await self._keeper.note_lacks(message.id, message.lacks)
         return Done(), ()
 
     def _stop_relying(self) -> None:
@@ -116,11 +113,12 @@ class TargetHandlers(Component):
 
     async def _add(self, session: Session, message: t.AddTarget, payload: memoryview) -> Answer:
         address, places = message.address, self._keeper.places
-        expected = [
-            one
+        expected = {
+            known: one
             for one in self._registry.records.values()
-            if self._keeper.site(one.id).address.location == address.location
-        ]
+            for known in (*one.earlier, one.address)
+            if known.location == address.location
+        }
         try:
             descriptor = await read_descriptor(places, address)
         except AbsentError:
@@ -128,9 +126,9 @@ class TargetHandlers(Component):
                 raise
             descriptor = None
         if descriptor is None:
-            is_same_disk = all(one.address.mount == address.mount for one in expected)
+            is_same_disk = all(known.mount == address.mount for known in expected)
             if expected and not (message.in_its_place and is_same_disk):
-                line = await self._keeper.describe(max(expected, key=lambda one: one.updated))
+                line = await self._keeper.describe(max(expected.values(), key=lambda one: one.updated))
                 return t.TargetAdded(replace(line, is_present=False), is_new=False, size=0), ()
             descriptor = await self._create(message)
         self._check_is_ours(descriptor)
@@ -143,7 +141,9 @@ class TargetHandlers(Component):
                 descriptor.bin_days,
             )
             await self._registry.add(record, message.key)
-        await self._registry.change(descriptor.id, address=address, shares_disk=message.shares_disk)
+        await self._registry.move(descriptor.id, address)
+        if message.shares_disk or message.in_its_place:  # the backup of another folder does not make it safe
+            await self._registry.change(descriptor.id, shares_disk=message.shares_disk)
         site = self._keeper.site(descriptor.id)
         site.move_to(address)
         site.is_present = True

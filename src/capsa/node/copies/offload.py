@@ -384,10 +384,11 @@ class Offloader(Component):
 
     async def _fetch_back(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
         blocks = [(block, item.claim) for block, _, item in part.blocks if item.claim in claims]
-        missing = set(await self._store.missing([block for block, _ in blocks]))
-        blocks = [one for one in blocks if one[0] in missing]
-        if errors := await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN):
+        missing = set(await self._segments.missing([block for block, _ in blocks]))  # also those on targets
+        wanted = [one for one in blocks if one[0] in missing]
+        if errors := await self._fetcher.fetch_into(self._store, wanted, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN):
             raise errors[0]
+        await self._storage.tier.places.remove_blocks({block for block, _ in blocks})
         statuses = self._liveness.holders()
         await self._on_disk(self._offloaded.remove, part.digest, sorted(claims), statuses)
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from capsa.core.batches import batched
-from capsa.core.bucket.objects import OBJECTS, short_id
+from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
@@ -68,7 +68,8 @@ class TargetCollector(Component):
                 await site.requests.delete(str(name))
             await self._delete_unfinished(site, prefix)
             await self._registry.change(site.id, last_collection=int(now), size=await store.size())
-        await self._delete_unused_prefixes(site, prefix, ripe)
+        if progress.is_finished:
+            await self._delete_unused_prefixes(site, prefix, ripe)
 
     async def _discard(self, site: Site, store: TargetStore, blocks: Sequence[BlockId]) -> bool:
         """Delete blocks, except those that a put has just begun to rely on; return whether there were none of these."""
@@ -91,10 +92,9 @@ class TargetCollector(Component):
 
     async def _delete_unused_prefixes(self, site: Site, used: str, ripe: float) -> None:
         """Delete the other prefixes of this computer and those that it replaces: the one in use has all their data."""
-        nodes = (self._config.node, *self._members.roster.predecessors(self._config.node))
-        states = await list_states(site.requests)
-        for prefix in sorted(states.keys() & set(map(short_id, nodes)) - {used}):
-            if states[prefix][-1].time <= ripe:
+        states, taken = await list_states(site.requests), self._registry.get(site.id).taken
+        for prefix in sorted(states.keys() & self._updater.own_prefixes() - {used}):
+            if states[prefix][-1].time <= ripe and str(states[prefix][-1]) in taken:
                 for folder in (OBJECTS, WRITERS):
                     async for name in list_folder(site.requests, f"{prefix}/{folder}"):
                         await site.requests.delete(name)

@@ -5,22 +5,24 @@ Several disks may take turns. So a block waits here until all targets have it, u
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import AsyncIterator, Mapping, Sequence, Set
 from contextlib import suppress
 from typing import Final
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.offload import freed_blocks
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
 from capsa.node.targets.progress import Progress
-from capsa.node.targets.recovery import live_blocks
+from capsa.node.targets.recovery import live_blocks, read_blocks
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
+from capsa.stores.targets.store import TargetStore
 from capsa.stores.targets.tier import NOWHERE
 
 _ROOM_MIN: Final = 4 * 1024**3
@@ -52,8 +54,11 @@ class LocalCopyEviction(Component):
 
     async def _copy(self, site: Site, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
         async with site.turn:
+            if site.id not in self._registry.records:  # it was removed meanwhile
+                return
             await site.locate()
             async with self._updater.writing(site, compare=False) as (store, _, _):
+                await self._find_intact(store, sizes)  # the others are written again
                 blocks = await live_blocks(self._segments, part, self._clock.now())
                 await self._updater.copy_part(site, store, part, blocks, progress := Progress())
                 await store.flush()
@@ -68,16 +73,29 @@ class LocalCopyEviction(Component):
             async with self._updater.writing(site, compare=False) as (store, _, _):
                 await store.flush()
                 there = await store.claimed(list(sizes))
+                last_copies = {block: sizes[block] for block in await self._segments.present(there)}
+                damaged = last_copies.keys() - await self._find_intact(store, last_copies)
+                there = [block for block in there if block not in damaged]
             await self._places.add(site.id, {block: sizes[block] for block in there})
             await self._drop(there)
             needed = {block for block, _ in await self._segments.covering(list(sizes), self._config.owner)}
             await self._places.remove(NOWHERE, sizes.keys() - needed)
 
+    async def _find_intact(self, store: TargetStore, sizes: Mapping[BlockId, int]) -> set[BlockId]:
+        """Read those of some blocks that a target has, before their local copy goes; the wrong ones become damaged."""
+        missing, intact = set(await store.missing(list(sizes))), set[BlockId]()
+        there = [block for block in sizes if block not in missing]
+        for batch in batched(there, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=sizes.__getitem__):
+            intact.update(await read_blocks(store, batch))
+        if damaged := [block for block in there if block not in intact]:
+            await store.quarantine(damaged)
+        return intact
+
     async def _drop(self, blocks: Sequence[BlockId]) -> None:
         targets = self._registry.records.keys()
         is_tight = await self._storage.store.room_to_spare() < _ROOM_MIN
         places = await self._places.find(blocks)
-        if ready := [block for block, having in places.items() if is_tight or having >= targets]:
+        if ready := [block for block, having in places.items() if having & targets and (is_tight or having >= targets)]:
             await self._segments.settle_pending()  # blocks that were fetched back came under no claim
             claims = set[ClaimId]().union(*(await self._segments.claims_on(ready, self._config.owner)).values())
             if claims:  # else the blocks have left this disk already
@@ -85,28 +103,31 @@ class LocalCopyEviction(Component):
                     await self._segments.give_up(ready, self._config.owner, sorted(claims))
             await self._places.remove(NOWHERE, ready)
 
-    async def find_only_on(self, target: str) -> dict[BlockId, int]:
-        """Return the needed blocks that are on a target, and neither here nor on another one, with their sizes."""
-        found, after = dict[BlockId, int](), b""
+    async def _only_on(self, target: str) -> AsyncIterator[dict[BlockId, int]]:
+        """Yield the needed blocks that are on a target, and neither here nor on another one, with their sizes."""
+        after = b""
         while sizes := await self._places.only_on(target, after, LIST_MAX):
             after, missing = max(sizes), await self._segments.missing(list(sizes))
-            found |= {block: sizes[block] for block, _ in await self._segments.covering(missing, self._config.owner)}
-        return found
+            yield {block: sizes[block] for block, _ in await self._segments.covering(missing, self._config.owner)}
+
+    async def size_only_on(self, target: str) -> int:
+        """Return the needed bytes that are on a target, and neither here nor on another one."""
+        return sum([sum(sizes.values()) async for sizes in self._only_on(target)])
 
     async def fetch_back(self, site: Site, progress: Progress) -> None:
         """Copy the blocks that only a target has to this disk; raises if that cannot be done for all."""
-        blocks = await self.find_only_on(site.id)
-        if sum(blocks.values()) > await self._storage.store.room_to_spare():
+        if await self.size_only_on(site.id) > await self._storage.store.room_to_spare():
             raise NoSpaceError(
                 "Some of your files are only on this target, and do not fit on this computer.",
                 "Add another target first, and update it while both are plugged in.",
             )
-        for block, size in blocks.items():
-            await self._storage.store.put(NO_CLAIM, [(block, await self._storage.store.get(block))])
-            progress.copied += size
+        async for sizes in self._only_on(site.id):
+            for block, size in sizes.items():
+                await self._storage.store.put(NO_CLAIM, [(block, await self._storage.store.get(block))])
+                progress.copied += size
 
     async def give_up(self, target: str) -> None:
         """Rely on a target no longer. The blocks that only it had count as damaged."""
-        lost = await self.find_only_on(target)
+        async for sizes in self._only_on(target):
+            await self._segments.quarantine(list(sizes))
         await self._places.remove_target(target)
-        await self._segments.quarantine(sorted(lost))

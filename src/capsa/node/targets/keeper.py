@@ -111,7 +111,7 @@ class TargetKeeper(Component, TaskOwner):
             is_busy=site.turn.locked(),
             shares_disk=record.shares_disk,
             size=record.size,
-            only_there=sum((await self._eviction.find_only_on(record.id)).values()) if look else 0,
+            only_there=record.only_there,
             bin_days=record.bin_days,
             failure=record.failure,
             lacks=record.lacks,
@@ -135,6 +135,7 @@ class TargetKeeper(Component, TaskOwner):
                     self._inheritance_search.wake()
                 else:
                     await self._update(site, task, progress)
+            await self._measure(even_if_unchanged=task is Task.COLLECT)
         except CapsaError as error:
             raise _naming(error, name) from None
 
@@ -143,7 +144,8 @@ class TargetKeeper(Component, TaskOwner):
         try:
             descriptor = await site.locate()
             progress.copied, site.evicted = progress.copied + site.evicted, 0
-            await self.registry.change(site.id, address=site.address, bin_days=descriptor.bin_days)
+            await self.registry.move(site.id, site.address)
+            await self.registry.change(site.id, bin_days=descriptor.bin_days)
             try:
                 await self._updater.update(site, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK)
             except NoSpaceError:
@@ -170,6 +172,18 @@ class TargetKeeper(Component, TaskOwner):
             blocks = count_of(len(progress.lacking), "block")
             where = "only other targets have" if progress.lacking == progress.elsewhere else "nothing within reach has"
             await self._note_failure(site.id, f"{name} lacks {blocks} that {where}.")
+
+    async def _measure(self, *, even_if_unchanged: bool) -> None:
+        """Note how much is only on each target. That takes seconds for a terabyte, so the status does not do it."""
+        places = self._storage.tier.places
+        if even_if_unchanged or places.has_changed:
+            places.has_changed = False
+            for target in list(self.registry.records):
+                await self.registry.change(target, only_there=await self._eviction.size_only_on(target))
+
+    async def note_lacks(self, target: str, snapshots: tuple[str, ...]) -> None:
+        """Note that of the present catalog, a target lacks only these earlier snapshots."""
+        await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def _note_failure(self, target: str, failure: str) -> None:
         with suppress(DiskError, NoSpaceError):

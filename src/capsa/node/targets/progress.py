@@ -18,6 +18,8 @@ class Progress(Struct):
     is_collection_due: bool = False
     as_of: int = 0
     elsewhere: set[BlockId] = set()
+    is_finished: bool = False
+    """Whether an update has left nothing out."""
     was_ahead: bool = False
     """Whether the target had a state that this computer did not know."""
 

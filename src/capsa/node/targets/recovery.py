@@ -125,6 +125,7 @@ class TargetRecovery(Component):
             try:
                 part = self._storage.parse_part(await store.part(digest))
             except (IntegrityError, NotFoundError):
+                progress.lacking.add(BlockId(digest))  # it stands for the blocks that it named
                 continue
             if released := await store.released_in(digest):
                 await self._take_releases(await store.releases(owner, released, LIST_MAX))

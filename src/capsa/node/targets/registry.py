@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Set
 from typing import Any, Final
 
 from msgspec import Struct
@@ -13,7 +14,8 @@ from capsa.errors import NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 
 _TARGETS: Final = "targets"
-_TARGETS_SIZE_MAX: Final = 4 * 1024 * 1024
+_EARLIER_MAX: Final = 8
+_TARGETS_SIZE_MAX: Final = 64 * 1024 * 1024
 
 
 class TargetRecord(Struct, frozen=True, array_like=True):
@@ -38,8 +40,19 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     scrubbed: int = 0
     """The position at which reading its objects again goes on."""
     lacks: tuple[str, ...] = ()
-    lacking: int = 0
-    """How many blocks those snapshots may lack. If more are lacking, other data is affected, too."""
+    counted: tuple[DeviceMark, ...] = ()
+    """The catalog of which a command found that the target lacks no more than those snapshots."""
+    excused: tuple[bytes, ...] = ()
+    """The digests of the claim parts that were incomplete then."""
+    taken: tuple[str, ...] = ()
+    """The names of the last states of other prefixes that this computer has taken in as its own."""
+    earlier: tuple[TargetAddress, ...] = ()
+    """The last other addresses at which it was seen."""
+    only_there: int = 0
+
+    def excuses(self, incomplete: Set[bytes], heads: tuple[DeviceMark, ...]) -> bool:
+        """Whether incomplete parts concern only the snapshots that the target is known to lack."""
+        return bool(self.lacks) and (heads == self.counted or incomplete <= set(self.excused))
 
 
 class _Stored(Struct, frozen=True, array_like=True):
@@ -76,6 +89,12 @@ class TargetRegistry(Component):
         async with self._saving:
             if (changed := replace(self.get(target), **fields)) != self.records[target]:
                 await self._save(self.records | {target: changed}, self.key)
+
+    async def move(self, target: str, address: TargetAddress) -> None:
+        """Note where a target is now."""
+        record = self.get(target)
+        earlier = [one for one in (record.address, *record.earlier) if one.location != address.location]
+        await self.change(target, address=address, earlier=tuple(earlier[:_EARLIER_MAX]))
 
     async def remove(self, target: str) -> None:
         async with self._saving:

@@ -27,6 +27,8 @@ Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 
 _LOOK_AGAIN_SECONDS: Final = 2.0
 """For how long readers believe that a target is absent: each block of a restore would look for it."""
+_TRY_AGAIN_SECONDS: Final = 60.0
+"""The same for one that failed: a share that hangs takes long to show it."""
 _log = logging.getLogger(__name__)
 
 
@@ -66,7 +68,7 @@ class Site(Component):
         self._open: dict[str, _OpenStore] = {}
         self._opening = asyncio.Lock()
         self._unused = asyncio.Event()
-        self._looked_at = -math.inf
+        self._absent_until = -math.inf
         self._prefixes: Sequence[str] | None = None
 
     @property
@@ -88,7 +90,9 @@ class Site(Component):
                 if found is not None and found.id == self.id:
                     self.move_to(address)
                     break
-        self._looked_at, self._prefixes = loop_time(), None
+        is_quick = isinstance(failure, AbsentError)
+        self._absent_until = loop_time() + (_LOOK_AGAIN_SECONDS if is_quick else _TRY_AGAIN_SECONDS)
+        self._prefixes = None
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
             raise failure
@@ -120,7 +124,8 @@ class Site(Component):
         """Yield the store below a prefix. It can be written only if this computer's `predecessors` are given."""
         async with self._opening:
             one = self._open.get(prefix)
-            if one and (one.is_stale or (predecessors is not None and one.store.is_read_only)):
+            is_writer = predecessors is not None  # a reader may be part of an update, and must not wait for that
+            if one and (one.is_stale or one.store.is_read_only if is_writer else one.is_stale and not one.users):
                 await self._close(prefix)
             one = self._open.get(prefix) or await self._open_store(prefix, predecessors)
             one.users, one.is_used = one.users + 1, True
@@ -208,7 +213,7 @@ class Site(Component):
     async def read(self, block: BlockId, own_prefix: str) -> Buffer | None:
         """Return a block from the store of any computer; None if none has it intact. Raises `BucketError`."""
         if not self.is_present:
-            if loop_time() < self._looked_at + _LOOK_AGAIN_SECONDS:
+            if loop_time() < self._absent_until:
                 raise AbsentError
             await self.locate()
         try:

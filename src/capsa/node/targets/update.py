@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -22,7 +23,7 @@ from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import binning_time
 from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
-from capsa.errors import BusyError, CapsaError
+from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError
 from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -89,10 +90,14 @@ class TargetUpdater(Component):
         devices = {self._config.node, own.device, *own.ended, *self._members.revoked()}
         return [head for head in self._members.own_heads() if head.device in devices]
 
+    def own_prefixes(self) -> set[str]:
+        """Return the prefixes of this computer and those that it replaces."""
+        return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
+
     def prefix_among(self, prefixes: Collection[str]) -> str:
         """Return the prefix to write to: that of a computer that this one replaces, so that nothing is copied again."""
-        replaced = {short_id(node) for node in self._members.roster.predecessors(self._config.node)}
-        return min(replaced.intersection(prefixes), default=short_id(self._config.node))
+        own = short_id(self._config.node)
+        return min(self.own_prefixes().intersection(prefixes) - {own}, default=own)
 
     @asynccontextmanager
     async def writing(
@@ -119,12 +124,15 @@ class TargetUpdater(Component):
             if states and not is_known:  # it may be newer than this computer, as after a disk image was put back
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
+            await self._take_in_others(site, prefix)
             if check:
                 await self.scrub(store, 0, None)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             releases = await self._find_releases(store) if upkeep else []
             await self._repair(site, store, progress)
+            await self._settle_parts(store, newest, copy, progress)  # first: the heads may need what is released later
             heads = await self._copy_all(site, store, copy, progress)
+            await self._check_catalog(store, heads)
             await store.flush()
             state = self._state_with(heads, copy)
             if newest is not None and newest.digest == state.digest:
@@ -133,15 +141,25 @@ class TargetUpdater(Component):
                 name = StateName(prefix, states[-1].number + 1 if states else 1, now)
                 await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
+            done = partial(self._registry.change, site.id, updated=now, heads=marks_of(heads), failure="")
             if not progress.lacking:
-                await self._registry.change(site.id, updated=now, heads=marks_of(heads), failure="", lacks=())
+                await done(lacks=(), excused=())
                 await self._release(store, [*state.releases, *releases], states)
                 await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
-            elif record.lacks and progress.lacking == progress.elsewhere and len(progress.lacking) <= record.lacking:
-                await self._registry.change(
-                    site.id, updated=now, heads=marks_of(heads), failure="", lacking=len(progress.lacking)
-                )
+                progress.is_finished = True
+            elif progress.lacking == progress.elsewhere and record.excuses(copy.incomplete, marks_of(heads)):
+                await done(excused=state.incomplete, upkeep=now)
                 progress.lacking = set()  # only the earlier snapshots that it is known to lack
+
+    async def _take_in_others(self, site: Site, used: str) -> None:
+        """Take in the other prefixes of this computer and those that it replaces, so that theirs is copied, too."""
+        for prefix, states in (await list_states(site.requests)).items():
+            taken = self._registry.get(site.id).taken
+            if prefix != used and prefix in self.own_prefixes() and str(states[-1]) not in taken:
+                async with site.using(prefix) as store:
+                    await store.compare()
+                    if await self._recovery.take_in(site, store, states, Progress()):
+                        await self._registry.change(site.id, taken=(*taken, str(states[-1])))
 
     # --- copying
 
@@ -155,6 +173,34 @@ class TargetUpdater(Component):
                 if len(await store.released(owner, claims)) < len(set(claims)):
                     copy.releases.add(signed)
         return copy
+
+    async def _settle_parts(
+        self, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
+    ) -> None:
+        """Decide on the parts that the home's store does not list. It may have released them, or lost them."""
+        owner, earlier = self._config.owner, set(last.parts if last else ())
+        there, here = set(await store.parts(owner)), set(await self._storage.store.parts(owner))
+        for digest in sorted((earlier & there) - here):
+            with suppress(IntegrityError, NotFoundError):
+                part = self._storage.parse_part(await store.part(digest))
+                released = await self._segments.released(owner, [item.claim for item in part.items])
+                if len(released) == len(part.items):
+                    copy.whole.discard(digest)
+                else:
+                    (copy.incomplete if last and digest in last.incomplete else copy.whole).add(digest)
+        if lost := set(await self._storage.store.lost_parts()) - copy.whole:
+            progress.lacking.update(
+                map(BlockId, lost.intersection(await self._on_disk(self._state.copies.known_parts)))
+            )
+
+    async def _check_catalog(self, store: TargetStore, heads: Sequence[Head]) -> None:
+        """Raise if a state would name a catalog that cannot be read: it would hide the last one that can."""
+        own = [head for head in heads if head.device == self._members.chain.own.device]
+        if own and (root := own[-1].root_id) and await store.missing([root]):
+            raise IntegrityError(
+                "The target keeps its last state, because this computer has lost its newest list of files.",
+                "Run 'capsa doctor'. To go on from the target, use 'capsa --home DIR recover --from'.",
+            )
 
     async def _copy_all(self, site: Site, store: TargetStore, copy: _Copy, progress: Progress) -> list[Head]:
         """Copy all parts that a store lacks; return the heads whose claims it then has.

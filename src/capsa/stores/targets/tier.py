@@ -44,6 +44,8 @@ class PlaceTable:
         self._disk = disk
         self._workers = workers
         self._connection: apsw.Connection | None = None
+        self.has_changed = False
+        """Whether rows were written since this was cleared."""
 
     async def open(self) -> None:
         if await self._run(file_status, self._disk, TABLE_NAME):
@@ -88,6 +90,11 @@ class PlaceTable:
         if self._connection is not None:
             await self._change("DELETE FROM places WHERE block = ? AND target = ?", [(one, target) for one in blocks])
 
+    async def remove_blocks(self, blocks: Collection[BlockId]) -> None:
+        """Note, durably, that these blocks keep their local copy."""
+        if self._connection is not None:
+            await self._change("DELETE FROM places WHERE block = ?", [(block,) for block in blocks])
+
     async def remove_target(self, target: str) -> None:
         if self._connection is not None:
             await self._change("DELETE FROM places WHERE target = ?", [(target,)])
@@ -106,6 +113,7 @@ class PlaceTable:
                 raise NoSpaceError("The disk is full.", "Free some space on it.") from None
 
         if rows:
+            self.has_changed = True
             await self._run(change)
 
     async def _run(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:

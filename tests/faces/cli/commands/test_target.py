@@ -150,6 +150,8 @@ def test_a_second_disk_is_filled_from_the_folder_and_the_snapshots_that_it_lacks
     assert not ann.backup().documents[0]["backup"]["sent"]
     status = ann("status").last
     assert (status["health"], status["damaged"], status["targets"][1]["lacks"]) == ("ok", 0, [old])
+    write(ann.docs, {"old again": film("old")})
+    ann.backup()
     alone = shutil.copytree(second, ann.folder / "disks" / "alone")
     plug_in()
     ann("target", "sync")
@@ -182,6 +184,78 @@ def test_its_finder_gets_no_name_content_or_secret_and_cannot_write_to_it_or_rec
     assert "nobody in your network" in eve("target", "import", ann.usb, code=7).stderr
     assert "does not belong" in eve.recover(ann.usb, code=7).stderr
     assert files_of(ann.usb) == before and not eve.home.exists()
+
+
+@pytest.mark.full
+def test_a_computer_that_has_lost_its_store_does_not_hide_the_last_state(ann):
+    ann.backup("--to", ann.usb)
+    good, plug_in = read(ann.docs), ann.unplug(ann.usb)
+    write(ann.docs, {"note": "second"})
+    ann.backup(code=4)
+    shutil.rmtree(ann.home / "store")
+    plug_in()
+    assert "keeps its last state" in ann("target", "sync", code=1).stderr
+    ann.recover(ann.usb)
+    assert ann.restored() == good
+
+
+@pytest.mark.full
+def test_the_local_copy_is_not_dropped_for_a_rotten_one_and_can_be_fetched_again(ann):
+    ann.backup("--to", ann.usb)
+    flip(objects_of(ann.usb)[0])
+    ann.backup("--local-copy", "no")
+    assert ann("status").last["bytes"] < 100_000
+    ann("offload", "--undo", "-r", "docs")
+    ann.unplug(ann.usb)
+    assert ann.restored() == read(ann.docs)
+
+
+@pytest.mark.full
+def test_an_earlier_mount_point_stays_empty_and_a_folder_on_the_disk_itself_is_not_safe(ann):
+    ann.backup("--to", ann.usb)
+    moved = ann.usb.rename(ann.usb.with_name("usb1"))
+    ann.usb.mkdir()
+    ann.backup("--to", moved)
+    write(photos := moved / "photos", {"sea": "blue"})
+    assert "on the same disk" in ann("backup", photos).stderr
+    ann.backup("--to", moved)
+    assert ann("status").last["health"] == "degraded"
+    ann.unplug(moved)
+    ann.backup("--to", ann.usb, code=1)
+    assert not list(ann.usb.iterdir())
+
+
+@pytest.mark.full
+def test_the_replacement_of_two_computers_takes_in_what_a_newer_disk_has_of_both(ann, days):
+    ann.backup("--to", ann.usb)
+    bee, pictures = ann.folder / "bee", ann.folder / "pictures"
+    run_well(
+        bee,
+        "recover",
+        "--from",
+        str(ann.usb),
+        "--phrase-file",
+        str(ann.folder / "words"),
+        "--no-passphrase",
+        "--name",
+        "Bee",
+    )
+    write(pictures, {"early": "early"})
+    run_well(bee, "backup", str(pictures))
+    old = shutil.copytree(ann.usb, ann.folder / "disks" / "old")
+    write(pictures, {"late": "late"})
+    write(ann.docs, {"late": "late"})
+    run_well(bee, "backup", str(pictures))
+    ann.backup()
+    ann.recover(old, "--replaces", "Ann")
+    ann("recover", "--replaces", "Bee")
+    ann("target", "add", ann.usb)
+    for _ in range(3):
+        days(20)
+        ann("target", "sync")
+    assert len([folder for folder in ann.usb.glob("capsa-target/*/*/segments") if list(folder.iterdir())]) == 1
+    ann.recover(ann.usb)
+    assert {"docs/late", "pictures/late"} <= {one.get("key") for one in ann("find", "late").documents}
 
 
 def flip(path):
