@@ -20,7 +20,8 @@ from capsa.stores.targets.directory import in_own_thread
 
 _ANSWER_SECONDS: Final = 20.0
 _PATH_SIZE_MAX: Final = 3000
-_URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
+_URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://|(sftp|rest|rclone|s3|b2|gs|azure|swift):")
+"""A URL, or a repository as restic writes it."""
 
 
 class BucketArguments(TypedDict, total=False):

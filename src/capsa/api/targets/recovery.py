@@ -41,7 +41,10 @@ class TargetSource:
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
         if done.lacking:
-            notes.append(f"It lacks {count_of(done.lacking, 'block')}. 'capsa verify' names the files that need them.")
+            notes.append(
+                f"It lacks {count_of(done.lacking, 'block')}. 'capsa verify' names the files that need them."
+                " If you have another target, run 'capsa recover --from' with that one, too."
+            )
         return notes
 
 

@@ -104,6 +104,11 @@ async def add_target(
             f"{place} is where the disk of {added.line.name} is mounted, but no disk is mounted there now.",
             f"Plug in a disk. To use this folder all the same, first run: capsa target remove {added.line.name}",
         )
+    if bin_days not in (None, added.line.bin_days):
+        raise RefusedError(
+            f"{added.line.name} is used, but it keeps removed files for {added.line.bin_days} days, not {bin_days}.",
+            "That period is set when a target is created. For another one, create a target in another folder.",
+        )
     return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size)
 
 
@@ -145,8 +150,10 @@ async def _update(
             done = await run_task(connection, Task.COLLECT, line.id, progress=progress)
             freed = done.freed
     except CapsaError as error:
-        state = "absent" if is_absence(error) else "failed"
-        return outcome(state, failure=error.message, advice=error.hint)
+        if not is_absence(error):
+            return outcome("failed", failure=error.message, advice=error.hint)
+        advice = f"{error.hint} To use a new disk in its place, run 'capsa target add FOLDER'."
+        return outcome("absent", failure=error.message, advice=advice)
     if done.lacking:
         [failure] = [one.failure for one in await ask_targets(connection) if one.id == line.id] or [""]
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."

@@ -141,6 +141,8 @@ class TargetHandlers(Component):
                 descriptor.bin_days,
             )
             await self._registry.add(record, message.key)
+        elif message.name and message.name.casefold() != self._registry.get(descriptor.id).name.casefold():
+            await self._registry.change(descriptor.id, name=self._free_name(message.name))
         await self._registry.move(descriptor.id, address)
         if message.shares_disk or message.in_its_place:  # the backup of another folder does not make it safe
             await self._registry.change(descriptor.id, shares_disk=message.shares_disk)

@@ -118,7 +118,8 @@ class TargetKeeper(Component, TaskOwner):
         )
 
     def _is_current(self, record: TargetRecord) -> bool:
-        return record.updated > 0 and not record.failure and record.heads == marks_of(self._updater.heads())
+        """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too."""
+        return record.updated > 0 and not record.failure and set(marks_of(self._updater.heads())) <= set(record.heads)
 
     # --- tasks
 
@@ -164,6 +165,8 @@ class TargetKeeper(Component, TaskOwner):
             raise
         except CapsaError as error:
             await self._note_failure(site.id, _naming(error, name).message)
+            if isinstance(error, NoSpaceError):
+                await site.forget()  # what did not fit waits in the spool, and would be first even if it is removed
             raise
         finally:
             site.rests_until = loop_time() + _REST_SECONDS

@@ -11,6 +11,9 @@ import pytest
 import capsa
 from capsa.api.home.folder import Home
 from capsa.api.runtime import SystemClock
+from capsa.errors import NoSpaceError
+from capsa.faces.cli.exits import Exit
+from capsa.stores.targets.directory import DirectoryBucket
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.inprocess import run, run_well
 
@@ -365,3 +368,47 @@ def test_a_target_is_updated_while_the_keys_are_locked(ann, tmp_path):
 def test_bad_input_gets_one_sentence(ann, monkeypatch, words, code, said):
     monkeypatch.chdir(ann.usb)
     assert said in ann(*words, code=code).stderr and not list(ann.usb.iterdir())
+
+
+@pytest.mark.full
+def test_a_full_disk_is_not_blocked_by_what_did_not_fit_once_that_is_removed(ann, monkeypatch):
+    ann.backup("--to", ann.usb)
+    before, write_file = sum(map(len, files_of(ann.usb).values())), DirectoryBucket.put
+
+    async def put_if_small(self, name, parts):
+        if sum(map(len, parts)) > 100_000:
+            raise NoSpaceError("The target is full.")
+        return await write_file(self, name, parts)
+
+    monkeypatch.setattr(DirectoryBucket, "put", put_if_small)
+    write(ann.docs, {"more": film("more")})
+    ann.backup(code=4)
+    (ann.docs / "more").unlink()
+    run(ann.home, "backup", str(ann.docs), "--keep-last", "1")
+    ann("bin", "empty", "--yes")
+    ann("target", "sync")
+    assert sum(map(len, files_of(ann.usb).values())) < before + 100_000
+    ann.recover(ann.usb)
+    assert ann.restored() == read(ann.docs)
+    assert ann("status").last["targets"][0]["current"]
+
+
+@pytest.mark.full
+def test_a_known_target_can_be_renamed_but_its_bin_keeps_its_period(ann):
+    ann("target", "add", ann.usb, "--bin-days", 10)
+    ann("target", "add", ann.usb, "--name", "Home")
+    assert "for 10 days, not 90" in ann("target", "add", ann.usb, "--bin-days", 90, code=Exit.REFUSED).stderr
+    assert [(one["name"], one["bin_days"]) for one in ann("status").last["targets"]] == [("Home", 10)]
+
+
+@pytest.mark.full
+def test_a_second_recovery_adds_what_the_first_disk_lacks(ann):
+    write(ann.docs, {"old": film("old")})
+    first, then = ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"], read(ann.docs)
+    plug_in = ann.unplug(ann.usb)
+    (ann.docs / "old").unlink()
+    ann.backup("--to", second := ann.disk("second"), "--local-copy", "no")
+    assert "If you have another target" in ann.recover(second).stderr
+    plug_in()
+    ann("recover", "--from", ann.usb, "--phrase-file", ann.folder / "words", "--no-passphrase")
+    assert ann.restored("--at", first) == then
