@@ -266,6 +266,7 @@ def damage(drive, name, rot):
 
 @pytest.mark.parametrize("rot", few(ROT))
 @pytest.mark.parametrize("which", few([0, -1, 1]))
+@full
 def test_a_check_repairs_a_rotten_object(tell, rot, which):
     @tell
     async def story(ann):
@@ -405,6 +406,7 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
 
 
 @pytest.mark.parametrize("local_copy", LOCAL_COPY)
+@full
 def test_a_replacement_goes_on_below_the_prefix_of_its_predecessor(tell, local_copy):
     async def story(ann):
         await ann.circle.cut_power("ann")
