@@ -112,7 +112,7 @@ def at_every_request(*ways):
     return pytest.mark.parametrize(
         ("how", "first"),
         [
-            pytest.param(how, first, marks=() if (how, first) == (ways[0], 5) else long if first % 4 != 1 else full)
+            pytest.param(how, first, marks=full if first % 4 == 1 else long)
             for how in ways
             for first in range(STRIDE)
         ],
@@ -124,6 +124,20 @@ def sweep(tell, story, first, **options):
     while tell(lambda ann: story(ann, request), **options):  # noqa: B023
         request += STRIDE
     assert request > first
+
+
+def test_the_drive_is_recoverable_before_each_write_of_an_update(tell):
+    @tell
+    async def story(ann):
+        finished, copies = ann.now, []
+        await remove_old(ann)
+        await ann.put("new")
+        ann.pass_days(1)
+        ann.places.on_request = lambda method, name: method in {"put", "delete"} and copies.append(ann.usb.copy())
+        await ann.update()
+        assert len(copies) > 2
+        for copy in copies:
+            await ann.check(copy, since=finished)
 
 
 @at_every_request("pulled", "killed", "swapped")
@@ -146,7 +160,6 @@ def test_an_update_is_interrupted(tell, how, first):
 
 
 @at_every_request("killed", "pulled")
-@full
 def test_a_collection_is_interrupted(tell, how, first):
     async def story(ann, request):
         for key in "abcd":
@@ -171,7 +184,6 @@ def test_a_collection_is_interrupted(tell, how, first):
 
 
 @at_every_request("pulled", "killed")
-@full
 def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
     async def story(ann, request):
         finished, interruption = ann.now, Interruption(ann, how, request)
