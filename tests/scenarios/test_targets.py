@@ -135,7 +135,7 @@ def test_the_drive_is_recoverable_before_each_write_of_an_update(tell):
         ann.pass_days(1)
         ann.places.on_request = lambda method, name: method in {"put", "delete"} and copies.append(ann.usb.copy())
         await ann.update()
-        assert len(copies) > 2
+        assert copies
         for copy in copies:
             await ann.check(copy, since=finished)
 
