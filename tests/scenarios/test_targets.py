@@ -111,11 +111,7 @@ class Interruption:
 def at_every_request(*ways):
     return pytest.mark.parametrize(
         ("how", "first"),
-        [
-            pytest.param(how, first, marks=full if first % 4 == 1 else long)
-            for how in ways
-            for first in range(STRIDE)
-        ],
+        [pytest.param(how, first, marks=full if first % 4 == 1 else long) for how in ways for first in range(STRIDE)],
     )
 
 
