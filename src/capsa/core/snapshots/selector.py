@@ -79,7 +79,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     `UsageError` if the text may mean two days.
     """
     if not snapshots:
-        raise NotFoundError("There are no snapshots yet.", "'capsa backup' makes one.")
+        raise NotFoundError("There are no snapshots yet.", "'capsa backup' or 'capsa snapshot' makes one.")
     name = " ".join(text.split())
     latest = means_latest(name)  # whatever snapshots are called
     named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in (text, name)]

@@ -50,7 +50,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.result(snapshot_as_text(snapshot, names))
     if not shown and not context.link.gaps.since():
         what = f"No snapshot shows {options.prefix}." if there_are_some else "There are no snapshots yet."
-        screen.note(f"{what} 'capsa backup' makes one.")
+        screen.note(f"{what} 'capsa backup' or 'capsa snapshot' makes one.")
 
 
 async def names_of_devices(context: HomeConnection) -> dict[str, str]:
