@@ -130,7 +130,6 @@ REQUESTS = {
     "folder copied over a file": lambda program: carry(program, "b/d", "b/k", move=False),
     "small HTTP upload": by_http(b"new"),
     "large HTTP upload": by_http(LARGE),
-    "HTTP upload of the same bytes": by_http(b"old"),
 }
 TROUBLES = ("holder is mute", "both are killed", "node is killed", "holder is off", "holder is cut off")
 
@@ -253,6 +252,12 @@ def test_success_is_durable_and_a_refusal_changes_nothing(tmp_path, request_, tr
         else:
             assert isinstance(answer, NoHolderError) and seen == [before] * 3, step
     assert answers & {NoHolderError, type(None)}
+
+
+def test_an_upload_of_the_same_bytes_records_nothing_and_is_durable_already(tmp_path, monkeypatch):
+    monkeypatch.setitem(REQUESTS, "same bytes", by_http(b"old"))
+    steps, answer, before, seen = outcome_of(tmp_path, "same bytes", "both are killed", 0)
+    assert (steps.has_struck, answer, seen) == (False, True, [before, before])
 
 
 def test_readers_see_the_old_state_until_the_holder_has_confirmed_and_a_deletion_beside_it_goes_on(tmp_path):

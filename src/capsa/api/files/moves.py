@@ -39,13 +39,14 @@ async def copy_or_move(
     version: str | None = None,
     expected: Expected | None = None,
     needs_holder: bool = False,
+    replaces: bool = False,
     make_way: MakeWay | None = None,
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
     contents = await connection.contents()
     found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
-    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder, make_way is not None)
+    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder, replaces)
     is_published = await check_route(connection, route)
     files = connection.files()
     await files.catalog.release_stale()

@@ -256,6 +256,13 @@ class DriveView:
         await self._check_carry(source, target, move=move, thoroughly=steps_aside or replaces)
         if there is not None and replaces:
             await self._check_replaceable(there, source)
+
+        async def make_way(transaction: CatalogTransaction) -> None:
+            if replaces:
+                await self._delete_with(target, transaction)
+            if steps_aside:
+                await self._hide_with(source, transaction)
+
         carried = copy_or_move(
             sight.connection,
             source.key,
@@ -264,7 +271,8 @@ class DriveView:
             new_version=True,
             expected=expected,
             needs_holder=True,
-            make_way=partial(self._make_way, target) if replaces else None,
+            replaces=replaces,
+            make_way=make_way,
         )
         kept = [one.copies async for one in carried if one.unchanged]
         if kept and not is_folder:  # the target has these bytes, and nothing was recorded
@@ -272,9 +280,9 @@ class DriveView:
                 raise NoHolderError(target)
             if there is not None and source.version is not None:
                 await self.describe(there, source.version.mtime_ns, properties_of(source))
-        if steps_aside:
-            with suppress(SurpriseError):  # it got a new version meanwhile, as if right after the move
-                await hide(sight, source.key, as_seen(source), recursive=False)
+            if steps_aside:
+                with suppress(SurpriseError):  # it got a new version meanwhile, as if right after the move
+                    await hide(sight, source.key, as_seen(source), recursive=False)
         if there is not None and there.version is not None and self._is_placeholder(there.version):
             await self._drop(there.version)
         elif there is None and move:
@@ -344,12 +352,18 @@ class DriveView:
             if (versions := versions + len(one.versions)) > VERSIONS_MAX:
                 raise RefusedError(f"{there.key} has too many files to be replaced at once.", "Delete it first.")
 
-    async def _make_way(self, key: str, transaction: CatalogTransaction) -> None:
+    async def _delete_with(self, key: str, transaction: CatalogTransaction) -> None:
         """Delete a key, and all that lies in it, with the head that brings what takes its place."""
         changes = [
             Change(one.key, self._removal_of) async for one in transaction.before.scan_folder(key) if one.versions
         ]
         await ChangeSet(self._view.sight.files.recorder, changes, set(folders_of(key))).add_to(transaction)
+
+    async def _hide_with(self, file: Item, transaction: CatalogTransaction) -> None:
+        """Hide a file with the head that brings its copy, unless it got a new version meanwhile."""
+        sight, current = self._view.sight, (await transaction.before.look_up(file.key)).current
+        if current is not None and as_seen(file)(version_id(current)):
+            await ChangeSet(sight.files.recorder, [Change(file.key, partial(hiding, sight))]).add_to(transaction)
 
     def _removal_of(self, view: KeyView) -> Edit:
         """Return how this program deletes a key: without the right to delete, it only hides it."""

@@ -68,7 +68,7 @@ _TRIES: Final = 3
 _NOT_NOW: Final = "Nothing can be moved now"
 
 MakeWay: TypeAlias = Callable[[CatalogTransaction], Awaitable[None]]
-"""Adds to a head the entries that take away what the target of a route holds."""
+"""Adds to the first head of a route the entries that take something away, such as what its target holds."""
 
 
 class Moved(Struct, frozen=True):
