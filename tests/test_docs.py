@@ -105,7 +105,7 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
-    text = (ROOT / "docs" / "protocol.md").read_text("utf-8")
+    text = (ROOT / "docs" / "design" / "protocol.md").read_text("utf-8")
     _, row, fields = text.partition(f"\n| {message.code} | `{message.__name__}` |")
     assert row
     told = _FIELD.findall(_without_brackets(fields.partition("|")[0]))
@@ -125,31 +125,31 @@ def _kinds(error: type[CapsaError]) -> Iterator[str]:
 
 
 def test_the_protocol_lists_every_kind_of_error() -> None:
-    text = (ROOT / "docs" / "protocol.md").read_text("utf-8")
+    text = (ROOT / "docs" / "design" / "protocol.md").read_text("utf-8")
     assert not [kind for kind in _kinds(CapsaError) if f"`{kind}`" not in text]
 
 
 @pytest.mark.parametrize("label", list(Label))
 def test_the_format_lists_every_label(label: Label) -> None:
-    text = (ROOT / "docs" / "format.md").read_text("utf-8")
+    text = (ROOT / "docs" / "design" / "format.md").read_text("utf-8")
     assert f"\n| `{label}` |" in text
 
 
 def test_the_format_says_what_every_vector_file_freezes() -> None:
-    text = (ROOT / "docs" / "format.md").read_text("utf-8")
+    text = (ROOT / "docs" / "design" / "format.md").read_text("utf-8")
     files = sorted((ROOT / "tests" / "vectors").glob("*.json"))
     assert files
-    assert not [file.name for file in files if f"(../tests/vectors/{file.name})" not in text]
+    assert not [file.name for file in files if f"(../../tests/vectors/{file.name})" not in text]
 
 
 def test_the_readme_leads_to_every_page() -> None:
     linked = {target.partition("#")[0] for target in _LINK.findall((ROOT / "README.md").read_text("utf-8"))}
-    assert {_where(page) for page in (ROOT / "docs").glob("*.md")} <= linked
+    assert {_where(page) for page in (ROOT / "docs").rglob("*.md")} <= linked
 
 
 @pytest.mark.parametrize("name", list(SUMMARIES))
 def test_each_command_has_a_section_with_its_options(name: str) -> None:
-    text = (ROOT / "docs" / "command-line.md").read_text("utf-8")
+    text = (ROOT / "docs" / "reference" / "command-line.md").read_text("utf-8")
     section = text.partition(f"\n### {name}\n")[2].partition("\n#")[0]
     usage = " ".join(code for code in _CODE.findall(section) if re.match(rf"`(``text\n)?{name}\b", code))
     assert usage
@@ -160,7 +160,7 @@ def test_each_command_has_a_section_with_its_options(name: str) -> None:
 
 
 def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
-    text = (ROOT / "docs" / "performance.md").read_text("utf-8")
+    text = (ROOT / "docs" / "reference" / "performance.md").read_text("utf-8")
     [(put, get)] = re.findall(r"^\| capsa (?:[^|]*\|){4} (\S+) \|[^|]*\| (\S+) ", text, re.MULTILINE)
     [idle] = re.findall(r"^\| memory of an idle node \| (\d+ MB)", text, re.MULTILINE)
     assert re.findall(r"[\d,]+ MB(?:/s)?", (ROOT / "README.md").read_text("utf-8")) == [
@@ -204,19 +204,21 @@ def test_the_targets_of_make_and_the_modules_that_are_named_exist(page: Path) ->
 
 
 def test_the_example_of_settings_is_understood(tmp_path: Path) -> None:
-    [example] = re.findall(r"```toml\n(.*?)```", (ROOT / "docs" / "settings.md").read_text("utf-8"), re.DOTALL)
+    [example] = re.findall(
+        r"```toml\n(.*?)```", (ROOT / "docs" / "reference" / "settings.md").read_text("utf-8"), re.DOTALL
+    )
     (tmp_path / SETTINGS_FILE).write_text(example)
     assert read_settings(tmp_path).capacity == 200 * 10**9
 
 
 def test_every_setting_is_told() -> None:
-    text = (ROOT / "docs" / "settings.md").read_text("utf-8")
+    text = (ROOT / "docs" / "reference" / "settings.md").read_text("utf-8")
     assert not [name for name in HomeSettings.__struct_fields__ if f"\n| `{name}` |" not in text]
     assert not [name for name, _ in ENVIRONMENT if f"\n| `{name}` |" not in text]
 
 
 def test_the_python_page_tells_of_every_method() -> None:
-    text = (ROOT / "docs" / "python.md").read_text("utf-8")
+    text = (ROOT / "docs" / "reference" / "python.md").read_text("utf-8")
     methods = {name for name, value in vars(capsa.Client).items() if callable(value) and not name.startswith("_")}
     told = set(re.findall(r"`(?:capsa\.)?(\w+)", text))
     assert methods - {"close"} <= told
@@ -241,7 +243,7 @@ def _index() -> tuple[int, apsw.Connection]:
 def test_the_tables_of_a_home_are_told(
     database: Callable[[], tuple[int, apsw.Connection]], begins: str, ends: str
 ) -> None:
-    section = (ROOT / "docs" / "format.md").read_text("utf-8").partition(begins)[2].partition(ends)[0]
+    section = (ROOT / "docs" / "design" / "format.md").read_text("utf-8").partition(begins)[2].partition(ends)[0]
     version, connection = database()
     tables = {str(name) for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type='table'")}
     assert f"`user_version` {version}," in section
@@ -249,6 +251,8 @@ def test_the_tables_of_a_home_are_told(
 
 
 def test_the_manual_lists_all_paths_of_the_http_api() -> None:
-    [table] = re.findall(r"## All requests\n(.*?)\n## ", (ROOT / "docs" / "http.md").read_text("utf-8"), re.DOTALL)
+    [table] = re.findall(
+        r"## All requests\n(.*?)\n## ", (ROOT / "docs" / "reference" / "http.md").read_text("utf-8"), re.DOTALL
+    )
     told = re.findall(r"`(?:[A-Z]+ )(/[^`]+)`", table)
     assert sorted(set(told)) == sorted({operation.path.replace(":path", "") for operation in OPERATIONS})

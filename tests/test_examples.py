@@ -36,7 +36,7 @@ def run(code: str, folder: Path) -> str:
 
 @pytest.mark.steady
 def test_the_network_library_needs_nothing_else(tmp_path: Path) -> None:
-    [example] = [code for code in examples("python.md") if "capsa.net.pool" in code]
+    [example] = [code for code in examples("reference/python.md") if "capsa.net.pool" in code]
     assert run(example, tmp_path) == "HELLO (14 bytes)\n"
 
 
@@ -44,7 +44,7 @@ def test_the_network_library_needs_nothing_else(tmp_path: Path) -> None:
 def test_python_programs_run_from_the_first_example_to_the_last(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "home", copies=0)
     (tmp_path / "film.mkv").write_bytes(noise(3_000_000))
-    assert run("\n".join(examples("python.md")), tmp_path).splitlines() == [
+    assert run("\n".join(examples("reference/python.md")), tmp_path).splitlines() == [
         "1 of 1 copies",
         "films/film.mkv 3000000",
         "b'Salve!'",
@@ -63,6 +63,6 @@ def test_python_programs_run_from_the_first_example_to_the_last(tmp_path: Path) 
 @pytest.mark.steady
 def test_a_block_is_named_without_capsa(tmp_path: Path) -> None:
     (tmp_path / "BLOCK").write_bytes(b"Salve!")
-    [example] = examples("format.md")
+    [example] = examples("design/format.md")
     digest, name = run(example, tmp_path).split()
     assert format_block_id(BlockId(bytes.fromhex(digest))) == name

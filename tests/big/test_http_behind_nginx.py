@@ -16,7 +16,7 @@ from capsa.api.web.endpoint import read_token
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.net.certificates import make_certificate
 
-MANUAL = Path(__file__).parents[2] / "docs" / "http.md"
+MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "http.md"
 SITE = """\
 daemon off;
 master_process off;

@@ -18,18 +18,8 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
 _NAMES = (
-    "install",
-    "browser",
-    "tutorial",
-    "files",
-    "backup",
-    "upgrade",
-    "operate",
-    "transports",
-    "recover",
-    "http",
-    "s3",
-    "drives",
+    *("guides/install", "guides/web-ui", "guides/tutorial", "guides/files", "guides/backup", "guides/upgrade"),
+    *("guides/operate", "guides/networking", "guides/recover", "reference/http", "guides/s3", "guides/drives"),
 )
 PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in _NAMES))
 """The pages whose shell blocks must belong to walks, in the order in which they are read."""

@@ -1,6 +1,7 @@
-"""A home's settings, in its `capsa.toml` (docs/settings.md). `up` saves its options there, and people may edit it.
+"""A home's settings, in its `capsa.toml` (docs/reference/settings.md).
 
-Comments and order stay as people wrote them when a setting changes.
+`up` saves its options there, and people may edit the file. Comments and order stay as people wrote them when a setting
+changes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The command line (docs/command-line.md).
+"""The command line (docs/reference/command-line.md).
 
 `main` reads what was typed, runs one command, and turns whatever happens into an exit code.
 """

@@ -1,4 +1,4 @@
-"""Exit codes (docs/command-line.md), and how whatever went wrong becomes one of them."""
+"""Exit codes (docs/reference/command-line.md), and how whatever went wrong becomes one of them."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """WebSocket: `ws://host:port/path`, and `wss://` through TLS. It passes where only a web site would.
 
-The bytes travel in binary messages (docs/protocol.md); how they are cut means nothing. A listener without a path
+The bytes travel in binary messages (docs/design/protocol.md); how they are cut means nothing. A listener without a path
 accepts any.
 """
 

@@ -1,6 +1,6 @@
 """Exchange lists of members with connected peers, and pass on news.
 
-A node that is given one address learns all members from the node there, and they learn of it (docs/protocol.md).
+A node that is given one address learns all members from the node there, and they learn of it (docs/design/protocol.md).
 """
 
 from __future__ import annotations

@@ -159,7 +159,7 @@ def test_the_client_has_the_same_options(ann):
 @pytest.mark.big
 def test_the_recipe_of_the_manual_imports_a_restic_history(ann):
     [recipe] = re.findall(
-        r"```bash\n(.*?)```", (Path(__file__).parents[4] / "docs" / "backup.md").read_text(), re.DOTALL
+        r"```bash\n(.*?)```", (Path(__file__).parents[4] / "docs" / "guides" / "backup.md").read_text(), re.DOTALL
     )
     environment = os.environ | {"RESTIC_REPOSITORY": "repo", "RESTIC_PASSWORD": "dummy", "HOME": str(ann.folder)}
     environment |= {

@@ -19,7 +19,7 @@ from capsa.faces.cli.manual.syntax import arguments_of
 from capsa.faces.cli.parser import command_parser, help_on, parse
 
 NAMES = list(SUMMARIES)
-CONTRACT = Path(__file__).parents[4] / "docs" / "command-line.md"
+CONTRACT = Path(__file__).parents[4] / "docs" / "reference" / "command-line.md"
 
 
 def test_every_command_serves_one_purpose() -> None:

@@ -16,7 +16,7 @@ DISK_TIGHT_PERCENT: Final = 90
 INODES_TIGHT_PERCENT: Final = 95
 SKEW_SECONDS_NOTABLE: Final = 120.0
 SKEW_SECONDS_MAX: Final = 3600.0
-"""Beyond this, a node deletes nothing (docs/how-it-works.md)."""
+"""Beyond this, a node deletes nothing (docs/design/how-it-works.md)."""
 EARLIEST_UNIX_SECONDS: Final = 1_767_225_600.0
 """2026-01-01: a clock that shows less was never set."""
 LATEST_UNIX_SECONDS: Final = 4_102_444_800.0
