@@ -470,9 +470,16 @@ class AsyncClient(OpenHome):
         ):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
-    async def meant(self, folder: str = "") -> int:
-        """Say that the removals and changes so far were meant; return how many elsewhere are still reported."""
+    async def acknowledge(self, folder: str = "") -> int:
+        """Confirm that the deletions and changes so far were intended, in one stored folder or in all.
+
+        Returns how many deleted or changed files in other folders are still reported.
+        """
         return await confirm_changes(await self._unlocked(), folder)
+
+    async def meant(self, folder: str = "") -> int:
+        """Call `acknowledge`, which had this name in earlier releases."""
+        return await self.acknowledge(folder)
 
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
         """Delete all in this computer's bin, of all owners; with `preview`, only return what would be lost."""

@@ -156,6 +156,7 @@ class Client:
     restore = _waits_for(AsyncClient.restore)
     restore_removed = _each_of(AsyncClient.restore_removed)
     restore_at = _each_of(AsyncClient.restore_at)
+    acknowledge = _waits_for(AsyncClient.acknowledge)
     meant = _waits_for(AsyncClient.meant)
 
     albums = _waits_for(AsyncClient.albums)

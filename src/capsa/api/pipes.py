@@ -80,7 +80,9 @@ class CommandOutput:
             hint = "Run it by itself to see why."
             raise CapsaError(f"{self._name} {how}: its output is not stored.", hint)
         if self._is_too_short and not data:
-            raise CapsaError(f"{self._name} printed nothing, so nothing is stored.", "If that is meant, add --meant.")
+            raise CapsaError(
+                f"{self._name} printed nothing, so nothing is stored.", "If that is intended, add --acknowledge."
+            )
         self._is_too_short = False
         return data
 

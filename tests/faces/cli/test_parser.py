@@ -5,7 +5,7 @@ import pytest
 from capsa.errors import UsageError
 from capsa.faces.cli.commands import SUMMARIES
 from capsa.faces.cli.options import VersionAsked
-from capsa.faces.cli.parser import parse
+from capsa.faces.cli.parser import help_on, parse
 
 
 @pytest.mark.parametrize(
@@ -143,3 +143,9 @@ def test_an_option_with_a_value_or_a_word_of_restic_gets_a_hint(words: list[str]
     with pytest.raises(UsageError) as caught:
         parse(words)
     assert hint in caught.value.hint
+
+
+@pytest.mark.parametrize("typed", ["{}", "{} photos", "--json {} --home x", "backup docs --{}"])
+def test_the_former_name_of_acknowledge_works_and_is_not_listed(typed: str) -> None:
+    assert parse(typed.format("meant").split()) == parse(typed.format("acknowledge").split())
+    assert "meant" not in help_on(None) + help_on("backup")

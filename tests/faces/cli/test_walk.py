@@ -166,7 +166,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("succession", ("Ben",)),
         ("bin", ("list",)),
         ("bin", ("restore", "small")),
-        ("meant", ()),
+        ("acknowledge", ()),
         ("invite", ()),
         ("rotate", ()),
         ("kit", ()),
@@ -303,7 +303,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     assert (out / "draft").read_bytes() == b"a draft"
     walk("ann", "bin", "restore", "nothing", code=3)
     walk("ann", "bin", "restore", "--at", "2020-01-01", "--holder", "Ben", code=3)
-    assert walk("ann", "meant", "drafts") == [{"left": 0}]
+    assert walk("ann", "acknowledge", "drafts") == [{"left": 0}]
 
 
 def walk_the_backups(walk: Walk, out: Path) -> None:
@@ -313,7 +313,7 @@ def walk_the_backups(walk: Walk, out: Path) -> None:
     what = (desk, "--as", "papers", "--exclude", "*.tmp", "--one-file-system", "--caches")
     assert walk("ann", "backup", *what, "--dry-run")[-1]["backup"]["new"] == 1
     hooks = ("--before", f"echo a dump > {desk}/dump", "--after", f"echo $CAPSA_EXIT > {out}/ping")
-    how = ("--copies", "1", "--retain", "1d", "--local-copy", "yes", "--meant", "--adopt")
+    how = ("--copies", "1", "--retain", "1d", "--local-copy", "yes", "--acknowledge", "--adopt")
     made = walk("ann", "backup", *what, *hooks, *how)[-1]["snapshot"]
     has(made, "id time files bytes complete")
     assert (made["files"], made["complete"], (out / "ping").read_text()) == (2, True, "0\n")

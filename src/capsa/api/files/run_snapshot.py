@@ -112,7 +112,7 @@ class RunSnapshot:
             return
         raise RefusedError(
             f"{shown(self._path)} {f'has only {found}' if found else 'is empty'}, but had {count_of(files, 'file')}.",
-            f"Is its disk mounted? If that is meant, run: capsa backup --meant {quote(shown(self._path))}",
+            f"Is its disk mounted? If that is intended, run: capsa backup --acknowledge {quote(shown(self._path))}",
         )
 
     def _count(self, most: int) -> int:

@@ -98,8 +98,10 @@ class BackupArguments(TypedDict, total=False):
     """Have the node back it up this often, such as `12h`."""
     watch: bool
     """Have the node back it up after every change."""
+    acknowledge: bool
+    """Allow an empty folder, a mass change, or a disk that is no longer mounted inside the folder."""
     meant: bool
-    """It is empty, has changed much or has lost a disk on purpose."""
+    """The name of `acknowledge` in earlier releases."""
     adopt: bool
     """It takes the place of the folder that has its key."""
     dry_run: bool
@@ -136,7 +138,8 @@ async def backup(
     path, key, kept = _find(root, os.fspath(folder), key)
     is_scheduled = any(options.get(name) for name in ("daily", "every", "watch"))
     rule = _revised(None if "time" in options else kept, path, key, options, began, is_scheduled=is_scheduled)
-    flags: dict[str, Any] = {name: options.get(name, False) for name in ("meant", "dry_run", "reread", "verbose")}
+    flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
+    flags["meant"] = options.get("acknowledge", False) or options.get("meant", False)
     order = BackupOrder(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
         async with snapshots_turn(root, lock_of(key)):  # a put of the same keys would take its claims for stale

@@ -398,7 +398,7 @@ async def _check_restored(
     if count:
         raise RefusedError(
             f"{place} lacks {count_of(count, 'file')} of its backup, such as {first}.",
-            f"Restore them with 'capsa resume {quote(key)} --restore', or add --anyway if that is meant.",
+            f"Restore them with 'capsa resume {quote(key)} --restore', or add --anyway if that is intended.",
         )
 
 

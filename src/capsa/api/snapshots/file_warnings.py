@@ -73,7 +73,7 @@ def check_file_warnings(root: Path) -> list[Finding]:
             Level.WARNING,
             f"{min(files)}{f' and {len(files) - 1:,} more' * (len(files) > 1)} {flaw}",
             f"Remove the cause and back up again{' on the computer that has the folder' * bool(note.snapshot)},"
-            f" or accept it with: capsa meant {quote(note.key)}",
+            f" or accept it with: capsa acknowledge {quote(note.key)}",
         )
         for note in HomeNotes(root).read_all(_PREFIX, _Note)
         for files, flaw in ((note.failed, _FAILED), (note.changing - note.acknowledged, _CHANGING))

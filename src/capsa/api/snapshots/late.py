@@ -77,7 +77,7 @@ def check_late_backups(root: Path) -> list[Finding]:
             "backup",
             Level.WARNING,
             f"Snapshot {snapshot} of the computer that this one replaces is later than the backup that was restored.",
-            f"Get its files with 'capsa restore FOLDER --at {snapshot} -o DIR', then run 'capsa meant FOLDER'.",
+            f"Get its files with 'capsa restore FOLDER --at {snapshot} -o DIR', then run 'capsa acknowledge FOLDER'.",
         )
         for snapshot in (folder.late[:ID_SHOWN] for folder in _read(root).values() if folder.late)
     ]

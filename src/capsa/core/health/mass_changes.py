@@ -54,7 +54,7 @@ class ChangeWatch(Struct, frozen=True):
     def findings(self) -> list[Finding]:
         """Report a mass change that was neither meant nor undone."""
         message = f"{self.hit:,} of {self.files:,} files were removed or changed."
-        remedy = "If that was meant, run 'capsa meant'. If not, 'capsa bin restore --at WHEN' brings them back."
+        remedy = "If that was intended, run 'capsa acknowledge'. If not, run 'capsa bin restore --at WHEN'."
         return [Finding("changes", Level.ERROR, message, remedy)] if self.hit else []
 
 

@@ -16,7 +16,9 @@ _ON_THE_PAGE: Final = {
     ),
     r", or run 'capsa unlock'": "",
     r"run 'capsa unlock'": "your keys are locked; see Backups",
-    r"If that was meant, run 'capsa meant'\.[^.]*\.": "Under Backups, say whether that was meant.",
+    r"If that was (meant|intended), run 'capsa (meant|acknowledge)'\.[^.]*\.": (
+        "If that was intended, acknowledge it under Backups."
+    ),
     r"take it out of capsa\.toml": "stop its backup under Backups",
     r"Run 'capsa status' there[^.]*\.": "Open capsa on that computer.",
     r"Run 'capsa unpublish' first[^.]*\.": "Stop publishing it under Shared first.",

@@ -13,7 +13,7 @@ from typing import Final, NoReturn
 
 from capsa.errors import UsageError
 from capsa.faces.cli.argument_order import arranged, known_options
-from capsa.faces.cli.commands import OPTION_POINTERS, POINTERS, SUMMARIES
+from capsa.faces.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES
 from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import add_common
 
@@ -94,7 +94,7 @@ def _is_unknown(word: str, known: Container[str]) -> bool:
 
 def _laid_out(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
     """Return the parser of the command that was typed, or of none, and the words in the order that it wants."""
-    for word in dict.fromkeys(word for word in argv if word in SUMMARIES):
+    for word in dict.fromkeys(word for word in argv if word in SUMMARIES or word in FORMER_NAMES):
         parser = make_parser(word)
         if (words := arranged(parser, argv)) is not None:
             return parser, words
@@ -147,19 +147,21 @@ def make_parser(name: str | None = None) -> Parser:
     add_common(parser, home=None, json=False, quiet=False)
     children = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_CommandParser)
     if name is not None:
-        child = children.add_parser(name, allow_abbrev=False)
-        load(name).add_options(child)
+        command = FORMER_NAMES.get(name, name)
+        child = children.add_parser(name, prog=f"capsa {command}", allow_abbrev=False)
+        child.set_defaults(command=command)
+        load(command).add_options(child)
         # Without defaults, what was given before the command stays.
         add_common(child, home=argparse.SUPPRESS, json=argparse.SUPPRESS, quiet=argparse.SUPPRESS)
     return parser
 
 
 def _command_word(argv: Sequence[str]) -> str | None:
-    """Return the first word that is neither an option nor the value of one."""
+    """Return the first word that is neither an option nor the value of one; for a former name, today's."""
     words = iter(argv)
     for word in words:
         if word == _HOME:
             next(words, None)
         elif not word.startswith("-"):
-            return word
+            return FORMER_NAMES.get(word, word)
     return None

@@ -20,7 +20,7 @@ from capsa.api.schedule.status import read_records
 from capsa.client.files.mount_table import read_mounts
 from capsa.client.scan import mounts
 from capsa.core.schedule import FolderHistory, RunOrder
-from capsa.errors import UsageError
+from capsa.errors import RefusedError, UsageError
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.inprocess import run
 
@@ -136,11 +136,26 @@ def test_an_emptied_folder_is_refused_until_that_is_meant(ann, left):
     shutil.rmtree(ann.docs)
     ann.docs.mkdir()
     write(ann.docs, left)
-    assert "--meant" in ann("backup", "docs", code=7).stderr
+    assert "--acknowledge" in ann("backup", "docs", code=7).stderr
     assert (len(ann.snapshots()), len(ann.keys())) == (1, 43)
-    assert ann.backup("--meant")["pinned"] is None
+    assert ann.backup("--acknowledge")["pinned"] is None
     assert ann.backup()["gone"] == 0
     assert ann.keys() == ({"docs/stray"} if left else {"docs"})
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("keyword", ["acknowledge", "meant"])
+def test_a_program_acknowledges_an_emptied_folder_by_either_keyword(ann, keyword, monkeypatch):
+    monkeypatch.setenv("HOME", str(ann.folder))
+    ann.backup()
+    shutil.rmtree(ann.docs)
+    ann.docs.mkdir()
+    with capsa.Client(ann.home) as client:
+        with pytest.raises(RefusedError, match="is empty"):
+            client.backup(ann.docs)
+        client.backup(ann.docs, **{keyword: True})
+        assert client.acknowledge() == 0
+    assert ann.keys() == {"docs"}
 
 
 def mount(monkeypatch, *points):
@@ -160,7 +175,7 @@ def test_an_inner_disk_that_is_not_mounted_keeps_its_files_night_after_night(ann
     for _ in range(2):
         done = ann.backup()
         assert (done["away"], done["gone"], done["snapshot"]["files"]) == (["docs/many"], 0, 43)
-    assert ann.backup("--meant")["snapshot"]["files"] == 3
+    assert ann.backup("--acknowledge")["snapshot"]["files"] == 3
 
 
 @pytest.mark.full
@@ -179,7 +194,7 @@ def test_the_snapshot_before_a_large_change_is_pinned_until_that_was_meant(ann):
     write(ann.docs, dict.fromkeys(MANY, "garbled"))
     assert ann.backup("--keep-last", "1")["pinned"]["id"] == good
     assert [one["id"] for one in ann.restore("docs", "-o", "out", "--dry-run")["pinned"]] == [good]
-    ann("meant", ann.docs)
+    ann("acknowledge", ann.docs)
     ann("forget", "--keep-last", "1")
     assert good not in [one["id"] for one in ann.snapshots()]
 

@@ -85,7 +85,7 @@ def test_a_file_that_keeps_changing_is_stored_and_named_and_its_clean_version_ke
 def test_the_owner_may_accept_a_changing_file(ann, monkeypatch):
     keep_changing(monkeypatch, ann.docs / "a")
     ann.backup()
-    ann("meant", "docs")
+    ann("acknowledge", "docs")
     assert ann.backup()["changing"] == ["docs/a"]
     assert "docs/a" not in reasons(ann)
 

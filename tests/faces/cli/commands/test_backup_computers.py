@@ -63,5 +63,5 @@ def test_meant_names_the_pin_of_another_computer_which_stays(ann, desk):
     write(ann.docs, dict.fromkeys(many, "garbled"))
     ann.backup("--copies", "1")
     until(lambda: any(one["pinned"] for one in desk.snapshots()))
-    assert f"'capsa forget {good[:8]}'" in desk.text("meant")
-    assert "pinned" not in ann.text("meant")
+    assert f"'capsa forget {good[:8]}'" in desk.text("acknowledge")
+    assert "pinned" not in ann.text("acknowledge")

@@ -197,7 +197,7 @@ def test_a_comparison_of_every_file_finds_nothing_that_an_incremental_backup_mis
         for _ in range(chance.randint(1, 6)):
             change_something(ann.docs, chance)
         compared.clear()
-        incremental = ann.backup("--meant")
+        incremental = ann.backup("--acknowledge")
         assert "docs/b" not in compared
         assert restored(ann) == describe(ann.docs)
     keys, oracle = ann.keys(), ann.backup("--reread")

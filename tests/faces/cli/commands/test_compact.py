@@ -227,7 +227,7 @@ def test_backups_compact_by_themselves_after_a_week(ann, monkeypatch):
     write(ann.docs, {f"gone/{number}": os.urandom(60 * KIB) for number in range(30)})
     ann.backup()
     shutil.rmtree(ann.docs / "gone")
-    ann.backup("--meant", "--keep-last", "1")
+    ann.backup("--acknowledge", "--keep-last", "1")
     assert ann("compact", "--dry-run").last["freed"] > 1500 * KIB
     now = SystemClock().now()
     monkeypatch.setattr(SystemClock, "now", lambda _: now + 8 * 86400)

@@ -50,7 +50,7 @@ def test_recover_and_one_command_undo_all_that_a_thief_did(tmp_path):
             days[day] = fill(docs)
             run_well(ann, "put", "-r", str(docs), "--new-version")
             run_well(ann, "snapshot", "docs", "--name", f"on {day}")
-        run_well(ann, "meant")
+        run_well(ann, "acknowledge")
         status = run_well(ann, "status").last
         assert (status["bin_days"], status["shortest_bin_days"], status["files"]["safety"]) == (30, 45, "safe")
         before, good = run_well(ann, "snapshots").documents, this_second()
@@ -103,7 +103,7 @@ def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_meant(alone, tmp_pat
             (tmp_path / "docs" / name).write_text(f"{content} {name}")
         alone("put", "-r", str(tmp_path / "docs"), "--new-version")
     assert is_reported()
-    assert (alone("meant", "dogs")[0], alone("meant", "docs")) == (3, (0, [{"left": 0}]))
+    assert (alone("acknowledge", "dogs")[0], alone("meant", "docs")) == (3, (0, [{"left": 0}]))
     assert not is_reported()
     alone("rm", "-r", "docs")
     assert is_reported()
@@ -114,7 +114,7 @@ def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_meant(alone, tmp_pat
     assert not is_reported()
     alone("rm", "-r", "docs")
     with capsa.Client(alone.home) as client:
-        assert client.meant() == 0
+        assert client.meant() == 0  # the former name, which calls `acknowledge`
     assert not is_reported()
 
 

@@ -292,7 +292,7 @@ def test_space_is_freed_after_the_bins_period_but_not_while_a_mass_change_is_una
     large = objects_of(ann.usb)[0]
     shutil.rmtree(ann.docs)
     write(ann.docs, {str(number): "text" for number in range(30)})
-    ann.backup("--keep-last", "1", "--meant")
+    ann.backup("--keep-last", "1", "--acknowledge")
     for _ in range(2):
         days(2)
         ann("target", "sync")
@@ -302,7 +302,7 @@ def test_space_is_freed_after_the_bins_period_but_not_while_a_mass_change_is_una
         days(5)
         ann("target", "sync")
     assert large.exists()
-    ann("meant")
+    ann("acknowledge")
     for _ in range(2):
         days(5)
         ann("target", "sync")

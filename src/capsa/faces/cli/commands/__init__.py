@@ -46,7 +46,7 @@ PURPOSES: Final = {
         "offload": "free this disk of files that other nodes keep",
         "bin": "list or restore removed files, or free their space now",
         "compact": "get back the space of removed files that lie in packs",
-        "meant": "say that removing or changing most files was meant",
+        "acknowledge": "confirm that a mass change of files was intended",
         "copies": "show or change the number of your copies, for stored files too",
         "wait": "wait until all copies exist",
         "verify": "check that all copies exist",
@@ -88,6 +88,8 @@ PURPOSES: Final = {
 }
 """Commands by what people want, as the help lists them."""
 SUMMARIES: Final = {name: summary for commands in PURPOSES.values() for name, summary in commands.items()}
+FORMER_NAMES: Final = {"meant": "acknowledge"}
+"""Names of commands in earlier releases, which still work, and today's name of each."""
 
 POINTERS: Final = {
     "check": "'capsa verify' checks all copies, and 'capsa drill' tries a recovery",

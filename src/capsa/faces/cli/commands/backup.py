@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from argparse import REMAINDER, ArgumentParser, Namespace
+from argparse import REMAINDER, SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Collection, Sequence
 from contextlib import nullcontext
 from shlex import quote
@@ -52,8 +52,8 @@ EXPLANATION: Final = (
     "target'. The backup fails if that target is absent. While the network has no other node, a target that has "
     "everything is enough for exit code 0.\n\n"
     "A folder that has become empty, or nearly, is refused: its disk may not be mounted. If over a tenth of the files, "
-    "and more than twenty, went or changed, the snapshot before is pinned until you run 'capsa meant'. With --meant "
-    "neither happens.\n\n"
+    "and more than twenty, went or changed, the snapshot before is pinned until you run 'capsa acknowledge'. With "
+    "--acknowledge neither happens.\n\n"
     "--daily, --every and --watch also have the node back it up from now on, with the same options. A new schedule "
     "keeps 30 daily, 12 monthly and all yearly snapshots, unless --keep options are given.\n\n"
     "--before and --after are run by the shell, for each folder. If --before fails, nothing is stored. --after runs "
@@ -73,7 +73,7 @@ EXAMPLES: Final = (
     ("capsa backup --list", "show the schedules"),
     ("capsa backup --stop Documents", "end one; its snapshots stay"),
 )
-_FLAGS: Final = ("one_file_system", "caches", "watch", "meant", "adopt", "dry_run", "reread", "verbose")
+_FLAGS: Final = ("one_file_system", "caches", "watch", "acknowledge", "adopt", "dry_run", "reread", "verbose")
 _VALUES: Final = (
     "exclude",
     "exclude_file",
@@ -112,7 +112,8 @@ def add_options(parser: ArgumentParser) -> None:
     add("--retain", metavar="TIME", help="nothing of it can be removed for this long")
     add("--local-copy", choices=LOCAL_COPY, help="keep a copy here? auto: unless it takes half of the free space")
     add("--dry-run", action="store_true", help="show what would be stored, and store nothing")
-    add("--meant", action="store_true", help="it is empty, or has changed much, on purpose")
+    add("--acknowledge", action="store_true", help="allow an empty folder or a mass change")
+    add("--meant", action="store_true", dest="acknowledge", help=SUPPRESS)  # its name in earlier releases
     add("--adopt", action="store_true", help="it takes the place of the folder that has its name")
     add("--daily", metavar="HH:MM", help="have the node back it up each day at this time")
     add("--every", metavar="TIME", help="have the node back it up this often, such as 12h")
@@ -290,17 +291,18 @@ def _show_places(copies: int, holders: Sequence[str], *, here: bool) -> str:
 def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[str]) -> list[str]:
     notes = [f"--exclude {one!r} matched nothing: check how it is written." for one in done.unmatched if typed]
     notes += [
-        f"No disk is mounted at {key}, so its files are kept. If it is gone for good, add --meant." for key in done.away
+        f"No disk is mounted at {key}, so its files are kept. If it is gone for good, add --acknowledge."
+        for key in done.away
     ]
     if done.pinned:
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
-        remedy = f"If that was meant, run: capsa meant {quote(done.key)}"
+        remedy = f"If that was intended, run: capsa acknowledge {quote(done.key)}"
         notes.append(f"{changed} went or changed, so the snapshot{pinned} is pinned. {remedy}")
     if done.late:
         notes.append(
             f"The replaced computer's snapshot{name_snapshot(done.late)} is later than the backup that was restored. "
             f"Get its files with 'capsa restore {quote(done.key)} --at {done.late.id[:ID_SHOWN]} -o DIR', "
-            f"then run 'capsa meant {quote(done.key)}'."
+            f"then run 'capsa acknowledge {quote(done.key)}'."
         )
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.errors import UsageError
-from capsa.faces.cli.commands import SUMMARIES
+from capsa.faces.cli.commands import FORMER_NAMES, SUMMARIES
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.parser import help_on, nearest
 
@@ -28,7 +28,9 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def known_command(name: str | None) -> str | None:
-    """Return the name, unless there is no such command: `UsageError`."""
+    """Return today's name of a command; raise `UsageError` if there is no such command."""
+    if name in FORMER_NAMES:
+        return FORMER_NAMES[name]
     if name is not None and name not in SUMMARIES:
         raise UsageError(f"There is no command {name!r}.", f"{nearest(name, SUMMARIES)}See 'capsa help'.")
     return name

@@ -23,8 +23,8 @@ from capsa.faces.cli.versions import ID_SHOWN
 EXPLANATION: Final = (
     "Other commands find one by its id, its time or its name: --at WHEN. In an incomplete one, some files had too few "
     "copies when it was made. The backup that made a partial one could not read everything. One that is called "
-    "'before a large change' is pinned: no rule forgets it until you run 'capsa meant'. A damaged one cannot be "
-    "restored whole: 'capsa verify' names its lost files."
+    "'before a large change' is pinned: no rule forgets it until you run 'capsa acknowledge'. A damaged one "
+    "cannot be restored whole: 'capsa verify' names its lost files."
 )
 EXAMPLES: Final = (
     ("capsa snapshots", "list all snapshots, the oldest first"),

@@ -34,7 +34,7 @@ function warnings(here, toDo, node) {
   const active = here.folders.some(({ state }) => state !== "stopped");
   const warning = (text, label, work) => h("div", { class: "sheet heed" }, draw("warning"), h("p", {}, text), label && button(label, doing(work)));
   return [
-    here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was meant", () => call("POST", "/local/backups/meant")),
+    here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was intended", () => call("POST", "/local/backups/meant")),
     active && !here.unattended && warning("Backups will stop when your keys lock.", "Let capsa open my keys …", allowUnattended),
     active && !toDo.starts_alone && (toDo.can_start_alone ? warning("Backups are made only while capsa runs.", "Start with this computer", () => call("POST", "/service", { node }))
       : warning("Backups are made only while capsa runs. Open it whenever you start this computer.")),

@@ -89,8 +89,8 @@ async def stop_backup(call: Call, body: LocalPath) -> None:
 
 @routes.add("POST", f"{_BACKUPS}/meant", local=True)
 async def confirm_changes(call: Call) -> None:
-    """Say that the removals and changes so far were meant."""
-    await call.client.meant()
+    """Acknowledge that the deletions and changes so far were intended."""
+    await call.client.acknowledge()
 
 
 @routes.add("POST", f"{_BACKUPS}/restore", status=202, local=True)

@@ -42,7 +42,7 @@ _LAG_SECONDS: Final = 3600.0
 """After which a node tells the owner's other computers that a backup works again."""
 _OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
 """Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
-_LATE_BACKUP: Final = re.compile(r"capsa restore FOLDER --at (\w+) -o DIR', then run 'capsa meant FOLDER")
+_LATE_BACKUP: Final = re.compile(r"capsa restore FOLDER --at (\w+) -o DIR', then run 'capsa acknowledge FOLDER")
 _LOSS_SHARE: Final = 0.2
 """Of the lives, how many end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)

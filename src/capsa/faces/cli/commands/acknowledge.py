@@ -1,4 +1,4 @@
-"""`meant`: say that the removal or change of most files was meant."""
+"""`acknowledge`: confirm that a mass change was intended, which clears its alert."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ EXPLANATION: Final = (
     "that you have taken from it what you need."
 )
 EXAMPLES: Final = (
-    ("capsa meant", "accept all removals and changes so far"),
-    ("capsa meant photos", "accept those in one folder"),
+    ("capsa acknowledge", "accept all removals and changes so far"),
+    ("capsa acknowledge photos", "accept those in one folder"),
 )
 
 
@@ -42,9 +42,9 @@ async def main(options: Namespace, screen: Screen) -> None:
         pinned = [one for one in await list_snapshots(connection) if one.pinned]
     theirs = [one for one in pinned if one.device != format_id(connection.home.node)]
     screen.document({"left": left})
-    screen.say("The removals and changes so far count as meant.")
+    screen.say("All deletions and changes so far are acknowledged.")
     for one in theirs:
         stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
-        screen.note(f"{stays} Run 'capsa meant' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
+        screen.note(f"{stays} Run 'capsa acknowledge' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
     if left:
         screen.note(f"{count_of(left, 'file')} in other folders went or changed, too: see 'capsa status'.")
