@@ -12,10 +12,12 @@ import sys
 import termios
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
+
+from tests.walks.outputs import left_on_screen, matches
 
 _PATIENCE_SECONDS: Final = 120.0
 _AT_TERMINAL: Final = (
@@ -60,11 +62,17 @@ class Machine:
 
 @dataclass(frozen=True)
 class Typed:
-    """A command that ended: its exit code, what the terminal showed (without colours), how often it asked."""
+    """A command that ended: its exit code, all that the terminal showed (without colours), how often it asked."""
 
     code: int
     shown: str
     asked: int
+    written: str
+
+    @property
+    def screen(self) -> str:
+        """What stayed on the screen."""
+        return left_on_screen(self.written)
 
 
 class Terminal:
@@ -72,6 +80,7 @@ class Terminal:
 
     def __init__(self, machine: Machine, line: str) -> None:
         self._answers = [(re.compile(question), answer) for question, answer in machine.answers.items()]
+        self._folder = machine.folder
         self._shown = bytearray()
         self._seen = 0
         self.asked = 0
@@ -97,13 +106,31 @@ class Terminal:
         return _PAINT.sub("", self._shown.decode(errors="replace")).replace("\r", "")
 
     @property
+    def screen(self) -> str:
+        """What is on the screen now."""
+        return left_on_screen(self._written)
+
+    @property
+    def _written(self) -> str:
+        """All that was written so far, with the machine's folder spelled as a home directory."""
+        home = "/home/" + re.sub("[^a-z]", "", self._folder.name.lower())
+        return self._shown.decode(errors="replace").replace(str(self._folder), home)
+
+    @property
     def running(self) -> bool:
         return self._process.poll() is None
 
     def expect(self, text: str) -> None:
         """Answer what is asked, until this is shown."""
+        self._wait(lambda: text in self.shown, text)
+
+    def expect_output(self, text: str) -> None:
+        """Answer what is asked, until the screen begins with the output that a page shows."""
+        self._wait(lambda: matches(f"{text}…", self.screen), text)
+
+    def _wait(self, is_shown: Callable[[], bool], text: str) -> None:
         give_up = time.monotonic() + _PATIENCE_SECONDS
-        while text not in self.shown:
+        while not is_shown():
             assert self.running or self._reading.is_alive(), f"it ended without showing {text!r}: {self.shown}"
             assert time.monotonic() < give_up, f"it does not show {text!r}: {self.shown}"
             self._answer()
@@ -116,7 +143,7 @@ class Terminal:
             assert time.monotonic() < give_up, f"it does not end: {self.shown}"
             self._answer()
             self._reading.join(0.02)
-        return Typed(self._process.wait(_PATIENCE_SECONDS), self.shown, self.asked)
+        return Typed(self._process.wait(_PATIENCE_SECONDS), self.shown, self.asked, self._written)
 
     def press(self, key: bytes) -> None:
         """Press a key, such as Ctrl-C; nothing happens where the command has ended."""

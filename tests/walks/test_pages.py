@@ -1,24 +1,71 @@
-"""The walks as the manual has them: none that no test takes, none that nobody understands."""
+"""The examples of the guides: none that no test runs, and no mark that nobody understands."""
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
-from tests.walks.pages import PAGES, README, Line, blocks_of, unmarked, walk
+from tests.walks.outputs import left_on_screen, matches
+from tests.walks.pages import GUIDES, PAGES, ROOT, Line, blocks_of, examples_of, unmarked, walk
 
-TAKEN = {
-    *("one machine", "every computer", "three machines", "two computers"),
-    *("every day", "every night", "behind a router", "recover", "HTTP", "S3", "drives"),
+NOT_RUN = {
+    ("README.md", "make demo"): "these commands install capsa and run the tests; `test_demo` runs the demo itself",
 }
-"""The walks that the tests of this folder take."""
+"""The examples that no test can run, by their page and their first words, and why."""
 
 
-def test_every_command_but_the_set_up_is_typed_by_a_test() -> None:
-    pages = {page: page.read_text("utf-8") for page in PAGES}
-    assert {block.walk for page in pages.values() for block in blocks_of(page)} == TAKEN
-    [set_up] = unmarked(pages.pop(README))
-    assert [line.split()[0] for line in set_up.splitlines()] == ["make", "make"]
-    assert not [block for page in pages.values() for block in unmarked(page)]
+@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.name)
+def test_every_example_of_a_guide_is_marked_or_listed_as_not_run(page: Path) -> None:
+    listed = [first_words for name, first_words in NOT_RUN if name == page.name]
+    blocks = unmarked(page.read_text("utf-8"))
+    assert not [block for block in blocks if not block.startswith(tuple(listed))]
+    assert len(blocks) == len(listed)
+
+
+def test_every_shell_example_of_the_http_reference_is_marked() -> None:
+    text = (ROOT / "docs" / "reference" / "http.md").read_text("utf-8")
+    assert text.count("```sh\n") == text.count("-->\n```sh\n")
+
+
+def test_a_test_takes_every_walk_and_fetches_every_example() -> None:
+    sources = (path.read_text("utf-8") for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__))
+    code = "".join(source for source in sources if "tests.walks.pages" in source)
+    pages = [text for page in PAGES if "<!-- " in (text := page.read_text("utf-8"))]
+    calls = {f'walk("{block.walk}")' for page in pages for block in blocks_of(page)}
+    calls |= {f'example("{name}")' for page in pages for name in examples_of(page)}
+    assert not [call for call in calls if call not in code]
+
+
+def test_blocks_are_found_in_any_language_and_however_they_are_indented() -> None:
+    page = "Text.\n\n    ls\n\n1. A step:\n\n       pwd\n\n   ```toml\n   a = 1\n   ```\n\n"
+    page += "   <!-- example: b -->\n   ```\n   b = 2\n   ```\n"
+    assert unmarked(page) == ["ls\n", "pwd\n", "a = 1\n"]
+    assert examples_of(page) == {"b": "b = 2\n"}
+
+
+def test_a_console_block_has_commands_and_their_output() -> None:
+    [block] = blocks_of("<!-- walk: one, on: ben -->\n```console\n$ ls \\\n  -a  # all\n.\n..\n$ true\n```\n")
+    assert block.lines == [Line("ls -a", "all", ".\n..\n"), Line("true", "", "")]
+
+
+@pytest.mark.parametrize(
+    ("printed", "same"),
+    [
+        ("Snapshot abcdefghijkl of 2027-01-02 3:04: 2 files,\n900 B in 12 ms.\nMore.\nDone.", True),
+        ("Snapshot q2xw5o6vh7ya of 2026-12-20 19:41: 2 files, 1.5 MB in 0.3 s. Done.", True),
+        ("Snapshot q2xw5o6vh7ya of 2026-12-20 19:41: 3 files, 1.5 MB in 0.3 s. Done.", False),
+        ("Backup q2xw5o6vh7ya of 2026-12-20 19:41: 2 files, 1.5 MB in 0.3 s. Done.", False),
+        ("Snapshot q2xw5o6vh7ya of 2026-12-20 19:41: 2 files, 1.5 MB in 0.3 s. Done. Warning!", False),
+    ],
+)
+def test_only_ids_sizes_and_times_may_differ_from_the_page(printed: str, same: bool) -> None:
+    assert matches("Snapshot q2xw5o6vh7ya of 2026-12-20 19:41: 2 files, 1.5 MB in 0.3 s.\n…\nDone.\n", printed) == same
+
+
+def test_an_erased_progress_bar_is_no_output() -> None:
+    written = "One\r\n\r10 %\x1b[K\r\nof a file\x1b[J\r\x1b[1A\x1b[J\x1b[32mTwo\x1b[0m\r\n"
+    assert left_on_screen(written) == "One\nTwo\n"
 
 
 def test_marks_are_read() -> None:

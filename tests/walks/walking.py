@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Final
 
 from tests.walks.machines import Machine, Terminal, Typed
+from tests.walks.outputs import matches
 from tests.walks.pages import EACH, Block, Line, walk
 
 _UNTIL_ALIVE: Final = re.compile(r"until (.+) (?:is|are) alive")
@@ -16,6 +19,8 @@ _KEY: Final = re.compile(r"(\S) ends it")
 _EXPORT: Final = re.compile(r"export \w+=")
 _NODE: Final = re.compile(r"capsa (?:--home \S+ )?(?:up|mount)\b")
 _LOOKS: Final = 100
+_TRANSCRIPT: Final = os.environ.get("WALK_TRANSCRIPT")
+"""For whoever writes a guide: a file that gets all output, to paste from. Output that differs is then only marked."""
 
 
 class Walker:
@@ -40,6 +45,10 @@ class Walker:
         for block in blocks:
             if block.brings is not None:
                 self.carry(block.brings[0], block.brings[1], block.on)
+            if block.appends is not None:
+                with (self.machines[block.on].folder / block.appends).open("a", encoding="utf-8") as file:
+                    file.write(block.text)
+                continue
             if block.script is not None:
                 (self.machines[block.on].folder / block.script).write_text(f"#!/bin/sh\n{block.text}")
                 self.type(block.on, Line(by_night(block.script), ""))
@@ -61,20 +70,29 @@ class Walker:
     def type(self, on: str, line: Line, exports: str = "") -> None:
         """Type one line; an `AssertionError` unless it ends as its comment says, and with 0 where that says nothing.
 
+        It must print the output that the page shows. If its comment says "repeat", it is typed again until it does.
         `exports` is what the same terminal was told before.
         """
         if _NODE.match(line.command):
             node = Terminal(self.machines[on], exports + line.command)
             self._nodes.setdefault(on, []).append(node)
             node.expect("End this with" if " mount " in line.command else " is up: ")
+            if line.output and not _TRANSCRIPT:
+                node.expect_output(line.output)
+            _record(on, line, node)
             return
         said = _CODES.search(line.comment)
         codes = {int(code) for code in said.groups() if code} if said else {0}
         key = _KEY.search(line.comment)
-        for _ in range(_LOOKS):
+        for look in range(_LOOKS):
             typed = self.run(on, exports + line.command, key[1] if key else "")
+            as_shown = line.output is None or matches(line.output, typed.screen)
+            if not as_shown and "repeat" in line.comment and look < _LOOKS - 1:
+                continue
             assert typed.code in codes, f"{on}$ {line.command}\nended with {typed.code}, not {codes}:\n{typed.shown}"
             if _all_alive(line.comment, typed.shown):
+                _record(on, line, typed, differs=not as_shown)
+                assert as_shown or _TRANSCRIPT, f"{on}$ {line.command}\nprinted:\n{typed.screen}\nnot:\n{line.output}"
                 self.typed.append((on, line, typed))
                 return
         raise AssertionError(f"{on}$ {line.command}\nnever showed what it should {line.comment}:\n{typed.shown}")
@@ -124,6 +142,12 @@ def walking(machines: dict[str, Machine]) -> Iterator[Walker]:
         yield walker
     finally:
         walker.close()
+
+
+def _record(on: str, line: Line, ran: Terminal | Typed, *, differs: bool = False) -> None:
+    if _TRANSCRIPT:
+        with Path(_TRANSCRIPT).open("a", encoding="utf-8") as file:
+            file.write(f"[{on}{', DIFFERS' if differs else ''}]\n$ {line.command}\n{ran.screen}")
 
 
 def _all_alive(comment: str, shown: str) -> bool:
