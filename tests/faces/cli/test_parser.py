@@ -121,15 +121,6 @@ def test_what_was_probably_meant_is_in_the_hint(words: list[str], meant: str) ->
     assert meant in caught.value.hint
 
 
-def test_help_for_an_action_leads_to_that_of_its_command() -> None:
-    with pytest.raises(UsageError) as caught:
-        parse(["help", "bin", "restore"])
-    assert caught.value.hint == "See 'capsa help bin'."
-    with pytest.raises(UsageError) as caught:
-        parse(["help", "bin", "--restore"])
-    assert "help --help" in caught.value.hint
-
-
 @pytest.mark.parametrize(
     ("words", "hint"),
     [

@@ -21,7 +21,7 @@ from capsa.faces.cli.output import (
     forget,
     open_closed_streams,
 )
-from capsa.faces.cli.parser import parse
+from capsa.faces.cli.parser import NoCommandError, parse
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -47,6 +47,13 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     except VersionAsked:
         _show_version(screen)
         return Exit.DONE
+    except NoCommandError:
+        if screen.json:
+            raise
+        from capsa.faces.cli.manual.help_text import introduction  # here, since few ask for help
+
+        screen.note(introduction())
+        return Exit.USAGE
     except SystemExit as ended:  # after --help
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet

@@ -23,6 +23,10 @@ _LACKING: Final = "The following arguments are required"
 _HOME: Final = "--home"
 
 
+class NoCommandError(UsageError):
+    """The command line names no command."""
+
+
 class Parser(argparse.ArgumentParser):
     """An argument parser that raises `UsageError` instead of ending the process."""
 
@@ -49,11 +53,20 @@ class _CommandParser(Parser):
     """The parser of one command, which is explained when asked for."""
 
     def format_help(self) -> str:
-        from capsa.faces.cli.manual.help_text import HelpFormatter, describe, show_actions, show_examples
+        from capsa.faces.cli.manual.help_text import (
+            HelpFormatter,
+            describe,
+            describe_action,
+            show_actions,
+            show_examples,
+        )
 
         self.formatter_class = HelpFormatter
-        name = self.prog.removeprefix("capsa ")
-        if name in SUMMARIES:  # what is not is one action of several that a command has
+        name, _, action = self.prog.removeprefix("capsa ").partition(" ")
+        if action:
+            self.description = describe_action(name, action, self.description or "")
+            self.epilog = show_examples(name, action)
+        else:
             self.description, self.epilog = describe(name), show_actions(self) + show_examples(name)
         return super().format_help()
 
@@ -69,15 +82,13 @@ def parse(argv: Sequence[str]) -> argparse.Namespace:
             raise _not_understood(word, name) from None  # it was meant to be what lacks
         raise
     if rest:
-        if options.command == "help" and options.topic in SUMMARIES and not rest[0].startswith("-"):  # `help bin list`
-            raise UsageError("One command is explained at a time.", f"See 'capsa help {options.topic}'.")
         if rest[0].startswith("-") and rest[0] in argv[argv.index("--") if "--" in argv else len(argv) :]:
             raise UsageError(f"{rest[0]!r} comes after '--', where every word is a name.", "Put options before '--'.")
         # The value of an unknown option is left over, too, and comes first.
         unknown = options.command and not rest[0].startswith("-") and _unknown_option(options.command, argv)
         raise _not_understood(unknown if unknown in rest else rest[0], options.command)
     if options.command is None:
-        raise UsageError("No command was given.", "See 'capsa --help'.")
+        raise NoCommandError("No command was given.", "See 'capsa --help'.")
     return options
 
 
@@ -128,9 +139,24 @@ def nearest(word: str, known: Iterable[str]) -> str:
     return f"Did you mean '{near[0]}'? " if near else ""
 
 
-def help_on(name: str | None) -> str:
-    """Return what `--help` says: of a command, or of all."""
-    return (make_parser() if name is None else command_parser(name)).format_help()
+def help_on(name: str | None, action: str | None = None) -> str:
+    """Return the output of `--help` for all commands, for one, or for an action such as `add` of `access`.
+
+    Raises `UsageError` if the command has no such action.
+    """
+    if name is None:
+        return make_parser().format_help()
+    parser = command_parser(name)
+    return (parser if action is None else _action_parser(parser, action)).format_help()
+
+
+def _action_parser(parser: Parser, action: str) -> argparse.ArgumentParser:
+    """Return the parser that explains an action; for `service`, whose actions share their options, the command's."""
+    choices = next((each.choices for each in parser._actions if each.dest == "action"), None) or ()
+    if action not in choices:
+        hint = f"{nearest(action, choices)}See '{parser.prog} --help'."
+        raise UsageError(f"'{parser.prog}' has no action {action!r}.", hint)
+    return choices[action] if isinstance(choices, dict) else parser
 
 
 def command_parser(name: str) -> Parser:

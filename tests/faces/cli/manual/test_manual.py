@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from pathlib import Path
@@ -19,6 +20,13 @@ from capsa.faces.cli.manual.syntax import arguments_of
 from capsa.faces.cli.parser import command_parser, help_on, parse
 
 NAMES = list(SUMMARIES)
+ACTIONS = [
+    (name, action)
+    for name in NAMES
+    for argument in command_parser(name)._actions
+    if argument.dest == "action"
+    for action in argument.choices or ()
+]
 CONTRACT = Path(__file__).parents[4] / "docs" / "reference" / "command-line.md"
 
 
@@ -70,6 +78,31 @@ def test_help_of_a_command_is_what_its_option_prints(capsys: pytest.CaptureFixtu
     said = capsys.readouterr().out
     assert said == 2 * said[: len(said) // 2]
     assert "usage: capsa get" in said
+
+
+def test_without_a_command_the_first_steps_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([]) == Exit.USAGE
+    listed = re.findall(r"^  capsa (\S+)", capsys.readouterr().err, re.MULTILINE)
+    assert listed == ["init", "backup", "invite", "status", "restore", "recover"]
+    assert set(listed) <= set(NAMES)
+    assert main(["--json"]) == Exit.USAGE
+    assert json.loads(capsys.readouterr().out)["error"]["kind"] == "usage"
+
+
+@pytest.mark.parametrize(("name", "action"), ACTIONS)
+def test_help_explains_every_action(name: str, action: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["help", name, action]) == 0
+    said = capsys.readouterr().out
+    assert main([name, action, "--help"]) == 0
+    assert capsys.readouterr().out == said
+    assert f"{name} {action}" in said.partition("examples:")[2]
+    assert not [line for line in said.splitlines() if len(line) > WIDTH]
+
+
+@pytest.mark.parametrize(("words", "hint"), [("access ad", "Did you mean 'add'?"), ("put ls", "capsa put --help")])
+def test_help_refuses_an_unknown_action(words: str, hint: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["help", *words.split()]) == Exit.USAGE
+    assert hint in capsys.readouterr().err
 
 
 def test_help_asks_what_was_meant(capsys: pytest.CaptureFixture[str]) -> None:

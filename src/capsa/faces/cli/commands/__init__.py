@@ -88,6 +88,15 @@ PURPOSES: Final = {
 }
 """Commands by what people want, as the help lists them."""
 SUMMARIES: Final = {name: summary for commands in PURPOSES.values() for name, summary in commands.items()}
+FIRST_STEPS: Final = (
+    ("init", "create your keys, and write down the recovery words"),
+    ("backup FOLDER", "back up a folder; add --to DISK for a copy on a disk"),
+    ("invite", "invite a friend to hold encrypted copies for you"),
+    ("status", "check that your backups are healthy"),
+    ("restore FOLDER", "restore files; add -o DIR to say where to"),
+    ("recover", "get your backups back on a new computer"),
+)
+"""The commands that a newcomer needs, in the order of use. `capsa` prints them when it is run without a command."""
 FORMER_NAMES: Final = {"meant": "acknowledge"}
 """Names of commands in earlier releases, which still work, and today's name of each."""
 

@@ -13,16 +13,18 @@ from capsa.faces.cli.parser import help_on, nearest
 EXAMPLES: Final = (
     ("capsa help", "list all commands by purpose"),
     ("capsa help put", "explain one command, with its options and examples"),
+    ("capsa help access add", "explain one action of a command"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("topic", nargs="?", metavar="COMMAND", help="the command to explain")
+    parser.add_argument("subtopic", nargs="?", metavar="ACTION", help="one of the command's actions, such as add")
 
 
 def main(options: Namespace, screen: Screen) -> None:
     """Print what `--help` says, of a command or of all."""
-    text = help_on(known_command(options.topic))
+    text = help_on(known_command(options.topic), options.subtopic)
     screen.document({"command": options.topic, "help": text})
     screen.result(text.rstrip("\n"))
 

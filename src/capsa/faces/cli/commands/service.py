@@ -31,6 +31,7 @@ EXAMPLES: Final = (
     ("capsa service install --print", "only show the file for systemd or launchd"),
     ("capsa --home /srv/capsa service install --system", "as root: keep it running whether or not you are logged in"),
     ("capsa service status", "see whether it runs, and since when"),
+    ("capsa service remove", "stop the service and uninstall it"),
 )
 
 

@@ -39,6 +39,7 @@ EXAMPLES: Final = (
     ("capsa target add s3://backups/ann --region eu-west-1 --credentials key", "or to a bucket"),
     ("capsa target list", "see what each target has"),
     ("capsa target sync --check", "read everything on them, and repair what is damaged"),
+    ("capsa target remove USB-1", "stop updating a target; its data stays on it"),
     ("capsa target import /media/usb", "at a friend's computer: take your copies from the disk"),
 )
 

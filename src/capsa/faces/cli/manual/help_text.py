@@ -7,14 +7,22 @@ import shutil
 import textwrap
 from typing import Any, Final
 
-from capsa.faces.cli.commands import PURPOSES, SUMMARIES
+from capsa.faces.cli.commands import FIRST_STEPS, PURPOSES, SUMMARIES
 from capsa.faces.cli.exits import MEANINGS
 from capsa.faces.cli.loader import load
 
 WIDTH: Final = 79
 _WIDTH_MIN: Final = 32
 _USAGE: Final = "[-h] [--home DIR] [--json] [--quiet] [--version] COMMAND ..."
-_DESCRIPTION: Final = "Keep files, encrypted, on each other's computers."
+_DESCRIPTION: Final = (
+    "capsa is a peer-to-peer file store. It keeps end-to-end encrypted, deduplicated backups on the computers of "
+    "people you trust, on disks and in buckets."
+)
+_AFTER_FIRST_STEPS: Final = (
+    "If a friend has invited you, begin with 'capsa join' instead of 'capsa init'.",
+    "To do all this in a browser, run 'capsa web'.",
+    "'capsa help' lists all commands, and 'capsa help COMMAND' explains one.",
+)
 _MORE: Final = (
     "'capsa help COMMAND' explains a command, with examples. Every command takes --home DIR (or CAPSA_HOME), --json "
     "and --quiet."
@@ -36,6 +44,13 @@ class HelpFormatter(argparse.RawDescriptionHelpFormatter):
     def _set_color(self, color: bool, **more: Any) -> None:
         """Switch colours off: Python 3.14 would write them into the files of `capsa man`, too."""
         super()._set_color(False, **more)  # type: ignore[misc]
+
+
+def introduction() -> str:
+    """List the few commands that a newcomer needs, in the order of use."""
+    column = max(len(typed) for typed, _ in FIRST_STEPS) + 2
+    steps = [_hanging(f"  capsa {typed:{column}}", does) for typed, does in FIRST_STEPS]
+    return "\n".join([_filled(_DESCRIPTION), "", "To get started:", *steps, "", *map(_filled, _AFTER_FIRST_STEPS)])
 
 
 def overview() -> str:
@@ -60,6 +75,12 @@ def paragraphs(name: str) -> list[str]:
     return [f"{summary[0].upper()}{summary[1:]}.", *(more.split("\n\n") if more else ())]
 
 
+def describe_action(name: str, action: str, summary: str) -> str:
+    """Return the beginning of an action's help: its summary, and the command's paragraphs that begin with its name."""
+    own = [text for text in paragraphs(name) if text.startswith(f"'{name} {action}")]
+    return "\n\n".join(map(_filled, [summary, *own, f"See also 'capsa help {name}'."]))
+
+
 def show_actions(parser: argparse.ArgumentParser) -> str:
     """List the options of each action of a command, without those that every command has."""
     shown, common = "", {each.help for each in parser._actions}
@@ -76,10 +97,11 @@ def show_actions(parser: argparse.ArgumentParser) -> str:
     return shown
 
 
-def show_examples(name: str) -> str:
-    """Return the end of a command's help: its examples."""
-    shown = (f"  {typed}\n{_hanging('      ', does)}" for typed, does in load(name).examples)
-    return "examples:\n" + "\n".join(shown)
+def show_examples(name: str, action: str = "") -> str:
+    """Return the end of a command's help: its examples, or only those of one of its actions."""
+    examples = [(typed, does) for typed, does in load(name).examples if f" {name} {action}" in f"{typed} "]
+    shown = [f"  {typed}\n{_hanging('      ', does)}" for typed, does in examples]
+    return "examples:\n" + "\n".join(shown) if shown else ""
 
 
 def _width() -> int:
