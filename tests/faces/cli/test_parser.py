@@ -127,7 +127,7 @@ def test_what_was_probably_meant_is_in_the_hint(words: list[str], meant: str) ->
         (["restore", "latest", "--target", "out"], "-o DIR"),
         (["restore", "docs", "--outptu", "out"], "'--output'"),
         (["backup", "docs", "--stdin-from-command", "dump"], "--stdin-from"),
-        (["dump", "here"], "'capsa get KEY -o -'"),
+        (["dump", "here"], "'capsa get STORED_PATH -o -'"),
     ],
 )
 def test_an_option_with_a_value_or_a_word_of_restic_gets_a_hint(words: list[str], hint: str) -> None:

@@ -27,17 +27,17 @@ class Exit(IntEnum):
 
 
 MEANINGS: Final = {
-    Exit.DONE: "done",
-    Exit.FAILED: "failed",
-    Exit.USAGE: "wrong usage, or a malformed cap, key or invite",
+    Exit.DONE: "success",
+    Exit.FAILED: "failure",
+    Exit.USAGE: "wrong usage, or a malformed cap, path or invite",
     Exit.NOT_FOUND: "not found",
-    Exit.FEWER_COPIES: "stored, but in fewer copies than asked",
+    Exit.FEWER_COPIES: "stored, but with fewer copies than requested",
     Exit.INTEGRITY: "integrity failure",
     Exit.UNREACHABLE: "not enough peers reachable",
-    Exit.REFUSED: "refused: exists already, is retained, or not permitted",
-    Exit.NO_SPACE: "no space",
-    Exit.LOCKED: "keys locked",
-    Exit.HOME: "home absent, in use, or of a newer version",
+    Exit.REFUSED: "refused: already exists, is retained, or is not permitted",
+    Exit.NO_SPACE: "not enough disk space",
+    Exit.LOCKED: "the keys are locked",
+    Exit.HOME: "the data directory is missing, in use, or from a newer version",
     Exit.INTERRUPTED: "interrupted",
 }
 """What each code says, as help and manual tell it. A failure beats `FEWER_COPIES`."""

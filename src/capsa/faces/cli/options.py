@@ -14,8 +14,9 @@ _VERSIONED: Final = ("capsa get", "capsa cp", "capsa rm", "capsa bin restore")
 """The commands whose `--version` may name one of a file's versions."""
 
 PASSPHRASE: Final = (
-    "The passphrase is asked for at the terminal. In a script, use --passphrase-file or the environment variable "
-    "CAPSA_PASSPHRASE (empty: there is none). It is never an argument, because other users can read those."
+    "capsa asks for the passphrase at the terminal. In a script, use --passphrase-file or the environment variable "
+    "CAPSA_PASSPHRASE, where an empty value means no passphrase. The passphrase cannot be given as an argument, "
+    "because other users can read the arguments of a process."
 )
 """What the help of a command that asks for it says."""
 
@@ -65,11 +66,14 @@ def expanded(text: str) -> str:
 def add_common(parser: argparse.ArgumentParser, *, home: object, json: object, quiet: object) -> None:
     """Add what every command has; the values are the defaults."""
     versioned = parser.prog in _VERSIONED
-    group = parser.add_argument_group("everywhere")
+    group = parser.add_argument_group("common options")
     group.add_argument(
-        "--home", metavar="DIR", default=home, help="the folder with keys and data (default: CAPSA_HOME)"
+        "--home",
+        metavar="DIR",
+        default=home,
+        help="the data directory, with keys and stored data (default: CAPSA_HOME)",
     )
-    group.add_argument("--json", action="store_true", default=json, help="print JSON on stdout, and nothing else there")
+    group.add_argument("--json", action="store_true", default=json, help="print only JSON on stdout")
     group.add_argument("--quiet", "-q", action="store_true", default=quiet, help="print only results and errors")
     group.add_argument(
         "--version",
@@ -77,7 +81,7 @@ def add_common(parser: argparse.ArgumentParser, *, home: object, json: object, q
         nargs="?" if versioned else 0,
         metavar="V",
         default=None if versioned else argparse.SUPPRESS,
-        help=f"a version listed by 'capsa {_lister(parser.prog)}'; without V, that of capsa itself"
+        help=f"a version listed by 'capsa {_lister(parser.prog)}'; without V, show capsa's version"
         if versioned
         else "show the version of capsa",
     )
@@ -90,12 +94,14 @@ def _lister(program: str) -> str:
 
 def add_key(parser: argparse.ArgumentParser) -> None:
     """Add the key of one file, and what opens the owner's keys."""
-    parser.add_argument("key", metavar="KEY", help="the key of a file, as 'capsa ls' shows it")
+    parser.add_argument("key", metavar="STORED_PATH", help="the path of a file, as 'capsa ls' shows it")
     add_keys(parser)
 
 
 def add_keys(parser: argparse.ArgumentParser, *, making: bool = False) -> None:
     """Add how the passphrase of the owner's keys is given; `making`: to a command that makes keys."""
-    what = "store the keys unencrypted" if making else "the keys have no passphrase"
-    parser.add_argument("--passphrase-file", type=expanded, metavar="F", help="a file with the passphrase ('-': stdin)")
+    what = "store the keys unencrypted" if making else "do not ask for a passphrase, because the keys have none"
+    parser.add_argument(
+        "--passphrase-file", type=expanded, metavar="FILE", help="read the passphrase from this file ('-' for stdin)"
+    )
     parser.add_argument("--no-passphrase", action="store_true", help=what)

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 def add_at(parser: ArgumentParser) -> None:
     """Add the time at which a command is to look."""
     parser.add_argument(
-        "--at", metavar="WHEN", help="as it was then: a day, a time, 'yesterday', a snapshot's id or name"
+        "--at",
+        metavar="WHEN",
+        help="use the state at this day or time (such as 'yesterday'), or this snapshot id or name",
     )
 
 

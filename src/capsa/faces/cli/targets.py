@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 def add_service(parser: ArgumentParser) -> None:
     """Add the options that say how a target's bucket is reached."""
-    parser.add_argument("--endpoint", metavar="URL", help="address of the bucket's service (default: Amazon)")
-    parser.add_argument("--region", metavar="NAME", help="region of the bucket, if the service asks for it")
+    parser.add_argument("--endpoint", metavar="URL", help="URL of the S3 service (default: Amazon)")
+    parser.add_argument("--region", metavar="NAME", help="region of the bucket, if the service needs one")
     parser.add_argument("--credentials", metavar="FILE", help="file with the bucket's access key")
 
 

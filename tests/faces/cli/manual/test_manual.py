@@ -152,7 +152,7 @@ def test_a_page_of_the_manual_is_sound_roff(name: str | None) -> None:
         (literal("--as-is ~/x^`y`"), r"\-\-as\-is \(ti/x\(ha\(gay\(ga"),
         (literal("caf\u00e9 \u2026 \U0001f600"), r"caf\[u00E9] \[u2026] \[u1F600]"),
         (bold("a-b"), r"\fBa\-b\fR"),
-        (placeholder("KEY|CAP"), r"\fIKEY|CAP\fR"),
+        (placeholder("STORED_PATH|CAP"), r"\fISTORED_PATH|CAP\fR"),
         (placeholder("ADDR|off"), r"\fIADDR|\fRoff"),
     ],
 )

@@ -24,51 +24,66 @@ from capsa.faces.http.server import S3, WEBDAV
 from capsa.faces.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
 
 EXPLANATION: Final = (
-    "A key reaches one folder, or all, through S3 ('capsa up --s3'), WebDAV ('capsa up --dav') and the HTTP API's "
-    "routes for files. It holds on this computer alone. Folders that capsa backs up can only be read, so a "
-    "key for writing to a folder that overlaps a backup is refused.\n\n"
-    "Without the right to delete, a program destroys nothing: overwriting adds a version, and deleting only hides a "
-    "file. 'capsa bin list' shows hidden files, and 'capsa rm -r --hidden' frees their space. It cannot rename "
-    "either, which a drive in Finder or Explorer must.\n\n"
-    "With the right to lock, it can retain files, which then fill other members' disks whatever you do: "
-    "--longest-lock limits that.\n\n"
-    "add shows the secret once, with the lines to paste for rclone, restic and the AWS tools. remove works at once."
+    "An access key lets a program reach one folder, or all folders, through S3 ('capsa up --s3'), WebDAV ('capsa up "
+    "--dav') and the file routes of the HTTP API. An access key is valid only on this computer. Folders that capsa "
+    "backs up are read-only for programs, so capsa refuses to create a key that could write to a folder that overlaps "
+    "a backup.\n\n"
+    "Without the delete permission, a program cannot destroy data: overwriting a file adds a version, and deleting a "
+    "file only hides it. 'capsa bin list' shows the hidden files, and 'capsa rm -r --hidden' frees their space. "
+    "Renaming also needs the delete permission, so grant it for a drive in Finder or Explorer.\n\n"
+    "With the lock permission, a program can set retention periods. Retained files take space on other members' "
+    "disks, and you cannot remove them before the period ends. --longest-lock limits that period.\n\n"
+    "'access add' shows the secret key only once, together with the settings for rclone, restic and the AWS "
+    "tools.\n\n"
+    "'access remove' revokes an access key immediately."
 )
 EXAMPLES: Final = (
-    ("capsa access add restic --folder backups", "make a key that can read and add files in one folder"),
-    ("capsa access add rclone --all-folders --can read,add,delete --expires 30d", "one for all folders, for a month"),
-    ("capsa access add nas --folder vault --can read,add,lock --longest-lock 90d", "one that can retain files"),
-    ("capsa access list", "list the keys, without their secrets"),
-    ("capsa access remove restic", "end a key; its files stay"),
+    ("capsa access add restic --folder backups", "create an access key that can read and add files in one folder"),
+    (
+        "capsa access add rclone --all-folders --can read,add,delete --expires 30d",
+        "create an access key for all folders that expires in a month",
+    ),
+    (
+        "capsa access add nas --folder vault --can read,add,lock --longest-lock 90d",
+        "create an access key that can set retention periods of up to 90 days",
+    ),
+    ("capsa access list", "list the access keys, without their secrets"),
+    ("capsa access remove restic", "revoke an access key; the files that it stored are kept"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     actions = parser.add_subparsers(dest="action", metavar="ACTION", required=True, help="add, list or remove")
     for name, summary, arguments in (
-        ("add", "make a key for a program", _add_add),
-        ("list", "list the keys for programs", lambda _: None),
-        ("remove", "end a key at once", _add_remove),
+        ("add", "create an access key for a program", _add_add),
+        ("list", "list the access keys", lambda _: None),
+        ("remove", "revoke an access key immediately", _add_remove),
     ):
-        action = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.", allow_abbrev=False)
+        action = actions.add_parser(
+            name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", allow_abbrev=False
+        )
         arguments(action)
         add_common(action, home=SUPPRESS, json=SUPPRESS, quiet=SUPPRESS)
 
 
 def _add_add(parser: ArgumentParser) -> None:
-    parser.add_argument("name", metavar="NAME", help="what to call the key, such as its program")
+    parser.add_argument("name", metavar="NAME", help="a name for the access key, such as the program's name")
     where = parser.add_mutually_exclusive_group(required=True)
-    where.add_argument("--folder", metavar="PREFIX", help="the only folder that it reaches; its first part is a bucket")
-    where.add_argument("--all-folders", action="store_true", help="let it reach all your files")
-    parser.add_argument(
-        "--can", default="read,add", metavar="RIGHTS", help="some of read,add,delete,lock (default: read,add)"
+    where.add_argument(
+        "--folder", metavar="PREFIX", help="limit access to this folder; the first part of its path is the S3 bucket"
     )
-    parser.add_argument("--expires", metavar="TIME", help="end it after this time, or on this day (default: never)")
-    parser.add_argument("--longest-lock", metavar="TIME", help="with the right to lock: for how long at most")
+    where.add_argument("--all-folders", action="store_true", help="allow access to all your files")
+    parser.add_argument(
+        "--can", default="read,add", metavar="RIGHTS", help="permissions, from read,add,delete,lock (default: read,add)"
+    )
+    parser.add_argument("--expires", metavar="TIME", help="expire after this duration or on this day (default: never)")
+    parser.add_argument(
+        "--longest-lock", metavar="TIME", help="the longest retention period that the lock permission allows"
+    )
 
 
 def _add_remove(parser: ArgumentParser) -> None:
-    parser.add_argument("name", metavar="NAME", help="the name or the id of the key")
+    parser.add_argument("name", metavar="NAME", help="the name or id of the access key")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

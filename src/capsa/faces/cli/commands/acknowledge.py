@@ -15,18 +15,20 @@ from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "When half of your files or more, and over twenty, are removed or changed within a day or two, 'capsa status' "
-    "reports a risk: ransomware does that. It ends when you restore them, or run this command. Each of your computers "
-    "has to be told, so that a thief at one of them cannot silence the others.\n\n"
-    "It also lets the rules forget the snapshots that this computer's backups have pinned. The pinned snapshots of "
-    "other computers stay until you run it there, or forget them by their ids. It ends the warning about files that "
-    "a backup could not read, or that changed meanwhile.\n\n"
-    "A replaced computer's last backup may turn up after an earlier one was restored. Name its FOLDER to confirm "
-    "that you have taken from it what you need."
+    "If at least half of your files, and more than twenty, are removed or changed within a day or two, 'capsa status' "
+    "reports a mass change, because ransomware behaves like that. The alert ends when you restore the files or run "
+    "this command. Run the command on each of your computers: a thief who has one of them cannot silence the "
+    "others.\n\n"
+    "A backup that finds a mass change pins the previous snapshot. This command unpins the snapshots that this "
+    "computer pinned, so that the keep rules apply to them again. Snapshots that another computer pinned stay until "
+    "you run the command there, or forget them by id. The command also clears the warning about files that a backup "
+    "could not read, or that changed while they were read.\n\n"
+    "The last backup of a replaced computer may arrive after you have restored an earlier one. Give its FOLDER to "
+    "confirm that you have restored all that you need from that late backup."
 )
 EXAMPLES: Final = (
-    ("capsa acknowledge", "accept all removals and changes so far"),
-    ("capsa acknowledge photos", "accept those in one folder"),
+    ("capsa acknowledge", "acknowledge all removals and changes so far"),
+    ("capsa acknowledge photos", "acknowledge only the changes in one folder"),
 )
 
 

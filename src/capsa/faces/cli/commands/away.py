@@ -12,20 +12,21 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Usually, when a computer is off for 12 hours, the others make new copies of what it keeps. They do not until the "
-    "announced day, unless only one other copy is left. Say it before you switch off: the absence ends when this node "
-    "starts again, or the computer wakes. Without an option, shows what is announced."
+    "When a computer has been offline for 12 hours, the other nodes normally replace the copies that it holds. After "
+    "this command they wait until the announced day, unless only one other copy is left. Run the command before you "
+    "switch the computer off. The absence ends when this node starts again or the computer wakes from sleep. Without "
+    "an option, the command shows the announced absence."
 )
 EXAMPLES: Final = (
-    ("capsa away --until 2027-08-15", "be away until that day"),
-    ("capsa away --until 3w", "be away for three weeks"),
-    ("capsa away --back", "be here after all"),
+    ("capsa away --until 2027-08-15", "announce that this computer is offline until that day"),
+    ("capsa away --until 3w", "announce an absence of three weeks"),
+    ("capsa away --back", "cancel the announced absence"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--until", metavar="DATE", help="when this computer is back, at most 400 days ahead")
-    parser.add_argument("--back", action="store_true", help="end the announced absence")
+    parser.add_argument("--until", metavar="DATE", help="when this computer will be back, at most 400 days ahead")
+    parser.add_argument("--back", action="store_true", help="cancel the announced absence")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -44,34 +44,46 @@ from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
 
 EXPLANATION: Final = (
-    "Stores what is new or changed, with owners, permissions and attributes, and makes one snapshot that shows the "
-    "folder as it is. Without FOLDER, backs up all that have a schedule. The exit code is 0 if all is stored with all "
-    "copies, 4 if copies are still to come, and 1 if a file could not be read: then the snapshot is partial. A "
-    "file that keeps changing is stored as it was read, and named.\n\n"
-    "--to names a disk, a share or a bucket that gets a complete copy of all this computer's files: see 'capsa help "
-    "target'. The backup fails if that target is absent. While the network has no other node, a target that has "
-    "everything is enough for exit code 0.\n\n"
-    "A folder that has become empty, or nearly, is refused: its disk may not be mounted. If over a tenth of the files, "
-    "and more than twenty, went or changed, the snapshot before is pinned until you run 'capsa acknowledge'. With "
-    "--acknowledge neither happens.\n\n"
-    "--daily, --every and --watch also have the node back it up from now on, with the same options. A new schedule "
-    "keeps 30 daily, 12 monthly and all yearly snapshots, unless --keep options are given.\n\n"
-    "--before and --after are run by the shell, for each folder. If --before fails, nothing is stored. --after runs "
-    "in any case, with CAPSA_EXIT (0, 4 or 1) and CAPSA_SNAPSHOT in its environment. A pipeline fails if any of its "
-    "commands fails.\n\n"
-    "--stdin-from backs up the output of a command as the file that --as names. It must come last: one word is run by "
-    "the shell, several are a program and its arguments. If the command fails or prints nothing, nothing is stored.\n\n"
-    "--time imports the folder as an older snapshot of the backup that --as names. It changes no current file and "
-    "forgets no snapshot; later keep rules judge it by its date."
+    "Backups are incremental: capsa stores only new and changed files, with their owners, permissions and extended "
+    "attributes, and creates one snapshot of the whole folder. Without FOLDER, all scheduled backups run now. The "
+    "exit status is 0 if everything is stored with all its copies, 4 if some copies are still missing, and 1 if a "
+    "file could not be read, in which case the snapshot is marked as partial. A file that keeps changing is stored as "
+    "it was read, and is reported.\n\n"
+    "--to names a target: a disk, a network share or an S3 bucket that receives a complete copy of all files of this "
+    "computer (see 'capsa help target'). The backup fails if that target is not available. As long as the network has "
+    "no other node, an up-to-date target is enough for exit status 0.\n\n"
+    "capsa refuses to back up a folder that has become empty or nearly empty, because its disk may not be mounted. If "
+    "more than a tenth of the files, and more than twenty, were removed or changed, the previous snapshot is pinned: "
+    "no keep rule forgets it until you run 'capsa acknowledge'. --acknowledge turns both safeguards off for one "
+    "run.\n\n"
+    "--daily, --every and --watch also create a schedule, so that the node repeats the backup with the same options. "
+    "A new schedule keeps 30 daily, 12 monthly and all yearly snapshots, unless you give --keep options.\n\n"
+    "--before and --after are shell commands that run for each folder. If the --before command fails, nothing is "
+    "stored. The --after command always runs, with CAPSA_EXIT (0, 4 or 1) and CAPSA_SNAPSHOT in its environment. A "
+    "pipeline fails if any of its commands fails.\n\n"
+    "--stdin-from backs up the output of a command as the file that --as names. It must be the last option. A single "
+    "argument is run by the shell; several arguments are run as a program and its arguments. If the command fails or "
+    "prints nothing, nothing is stored.\n\n"
+    "--time imports the folder as an older snapshot of the backup that --as names. The import changes no current file "
+    "and forgets no snapshot. Keep rules later treat the snapshot according to the given date."
 )
 EXAMPLES: Final = (
     ("capsa backup ~/Documents", "back up a folder now"),
-    ("capsa backup ~/Documents --to /media/usb", "also to a disk, now and from now on"),
-    ("capsa backup ~/Documents --daily 03:00 --exclude '*.tmp'", "now, and every night"),
-    ("capsa backup /srv/shop --every 6h --before 'pg_dump shop -f /srv/shop/db.sql'", "dump a database first"),
-    ("capsa backup --as shop.sql --daily 03:00 --stdin-from pg_dump shop", "back up a dump without a file"),
-    ("capsa backup --list", "show the schedules"),
-    ("capsa backup --stop Documents", "end one; its snapshots stay"),
+    ("capsa backup ~/Documents --to /media/usb", "back up a folder, and copy this and all later backups to a disk"),
+    (
+        "capsa backup ~/Documents --daily 03:00 --exclude '*.tmp'",
+        "back up a folder now and every night, without temporary files",
+    ),
+    (
+        "capsa backup /srv/shop --every 6h --before 'pg_dump shop -f /srv/shop/db.sql'",
+        "back up every six hours, and dump a database before each backup",
+    ),
+    (
+        "capsa backup --as shop.sql --daily 03:00 --stdin-from pg_dump shop",
+        "back up a database dump every night without writing it to a file",
+    ),
+    ("capsa backup --list", "list the scheduled backups"),
+    ("capsa backup --stop Documents", "stop a scheduled backup; its snapshots are kept"),
 )
 _FLAGS: Final = ("one_file_system", "caches", "watch", "acknowledge", "adopt", "dry_run", "reread", "verbose")
 _VALUES: Final = (
@@ -95,37 +107,48 @@ _VALUES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
-    add("paths", nargs="*", metavar="FOLDER", help="folders or files (default: all that have a schedule)")
-    add("--as", dest="key", metavar="KEY", help="store one folder under this name")
-    add("--to", metavar="TARGET", help="also to this folder or s3://BUCKET/PREFIX, now and from now on")
-    add("--exclude", action="append", metavar="G", help="leave out matching files, as in .capsaignore")
-    add("--exclude-file", action="append", metavar="FILE", help="leave out what restic's patterns in this file match")
-    add("--exclude-if-present", action="append", metavar="NAME", help="leave out folders that have such a file")
-    add("--exclude-larger-than", metavar="SIZE", help="leave out larger files, such as 2GB or 500MiB")
-    add("--reread", action="store_true", help="read all files, also those that look unchanged")
-    add("--verbose", action="store_true", help="name each file that is new, changed or gone")
-    add("--time", metavar="TIME", help="import it as a snapshot of this time, such as '2024-03-01 22:08'")
+    add("paths", nargs="*", metavar="FOLDER", help="folders or files to back up (default: all scheduled backups)")
+    add("--as", dest="key", metavar="STORED_PATH", help="store the folder under this name")
+    add("--to", metavar="TARGET", help="also copy all backups to this folder or s3://BUCKET/PREFIX")
+    add(
+        "--exclude", action="append", metavar="PATTERN", help="exclude matching files; the syntax is that of .gitignore"
+    )
+    add(
+        "--exclude-file",
+        action="append",
+        metavar="FILE",
+        help="exclude files that match the restic patterns in this file",
+    )
+    add("--exclude-if-present", action="append", metavar="NAME", help="exclude folders that contain this file")
+    add("--exclude-larger-than", metavar="SIZE", help="exclude files larger than this, such as 2GB or 500MiB")
+    add("--reread", action="store_true", help="read all files, even those that look unchanged")
+    add("--verbose", action="store_true", help="list each new, changed or deleted file")
+    add("--time", metavar="TIME", help="import the folder as a snapshot of this time, such as '2024-03-01 22:08'")
     add("--stdin-from", action=TakesCommand, nargs=REMAINDER, metavar="CMD", help="back up the output of a command")
-    add("--one-file-system", action="store_true", help="leave out other file systems below a folder")
-    add("--caches", action="store_true", help="also store folders that have a CACHEDIR.TAG")
-    add("--copies", metavar="N", help="copies on other nodes (default: the network's)")
-    add("--retain", metavar="TIME", help="nothing of it can be removed for this long")
-    add("--local-copy", choices=LOCAL_COPY, help="keep a copy here? auto: unless it takes half of the free space")
-    add("--dry-run", action="store_true", help="show what would be stored, and store nothing")
+    add("--one-file-system", action="store_true", help="do not descend into other file systems")
+    add("--caches", action="store_true", help="include folders that contain a CACHEDIR.TAG")
+    add("--copies", metavar="N", help="number of copies on other nodes (default: see 'capsa copies')")
+    add("--retain", metavar="TIME", help="prevent removal of the backed-up files for this long")
+    add(
+        "--local-copy",
+        choices=LOCAL_COPY,
+        help="whether to keep a local copy; auto keeps one unless it would take half of the free space",
+    )
+    add("--dry-run", action="store_true", help="show what would be stored, without storing anything")
     add("--acknowledge", action="store_true", help="allow an empty folder or a mass change")
     add("--meant", action="store_true", dest="acknowledge", help=SUPPRESS)  # its name in earlier releases
-    add("--adopt", action="store_true", help="it takes the place of the folder that has its name")
-    add("--daily", metavar="HH:MM", help="have the node back it up each day at this time")
-    add("--every", metavar="TIME", help="have the node back it up this often, such as 12h")
-    add("--watch", action="store_true", help="have the node back it up after every change")
-    add("--before", metavar="CMD", help="run this first, such as the dump of a database")
-    add("--after", metavar="CMD", help="run this afterwards, such as a ping")
+    add("--adopt", action="store_true", help="continue the existing backup of this name from this folder")
+    add("--daily", metavar="HH:MM", help="schedule the backup every day at this time")
+    add("--every", metavar="TIME", help="schedule the backup at this interval, such as 12h")
+    add("--watch", action="store_true", help="schedule a backup after every change in the folder")
+    add("--before", metavar="CMD", help="run this command before the backup, such as a database dump")
+    add("--after", metavar="CMD", help="run this command after the backup, even if it failed")
     add_rules(parser)
     add_service(parser)
     instead = parser.add_mutually_exclusive_group().add_argument
-    instead("--list", action="store_true", help="show the schedules, and back up nothing")
-    instead("--stop", action="store_true", help="end the schedule of a folder")
-    instead("--resume", action="store_true", help="go on with a schedule that was stopped, or is paused")
+    instead("--list", action="store_true", help="list the scheduled backups instead of backing up")
+    instead("--stop", action="store_true", help="stop the scheduled backup of a folder")
+    instead("--resume", action="store_true", help="resume a stopped or paused schedule")
     add_keys(parser)
 
 

@@ -13,14 +13,15 @@ from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Each computer tells what it keeps for an owner: the encrypted data from all that owner's computers, equal content "
-    "once, with snapshots and the bin. So both sides see the same figure. For a computer that is off or runs an older "
-    "capsa, it is estimated from its receipts.\n\n"
-    "An owner who has reached the limit ('owner_limit' in capsa.toml) gets no more space here. What is stored stays."
+    "Each computer reports how much it stores for each owner: the encrypted, deduplicated data from all of that "
+    "owner's computers, including snapshots and the bin. Both sides therefore see the same figure. For a computer "
+    "that is offline or runs an older version of capsa, the figure is estimated from its storage receipts.\n\n"
+    "An owner who has reached the quota ('owner_limit' in capsa.toml) cannot store more on this computer. Data that "
+    "is already stored is kept."
 )
 EXAMPLES: Final = (
-    ("capsa balance", "see who keeps how much for whom"),
-    ("capsa --json balance | jq .kept_for", "print only the bytes that this computer keeps for others"),
+    ("capsa balance", "show how much each member stores for you, and you for them"),
+    ("capsa --json balance | jq .kept_for", "print only the number of bytes that this computer stores for others"),
 )
 _ESTIMATED: Final = "* Off, or an older capsa: estimated, without the files of your other computers."
 

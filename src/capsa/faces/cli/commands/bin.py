@@ -39,31 +39,37 @@ _QUESTION: Final = (
 )
 
 EXPLANATION: Final = (
-    "Removed files stay in the bin of every computer that has copies, for as many days as its setting 'bin_days' says "
-    "(30 by default), and are then deleted. Until then they count against your limit there.\n\n"
-    "list shows whether a version is whole, partly there or gone, on this computer and on members that answer. "
-    "Versions whose content is stored again under the same key are not listed.\n\n"
-    "restore checks the blocks on this computer, fetches missing ones, and makes copies as put does (exit code 4 "
-    "while some are missing). If a block is lost, the file is not restored. If the key has other content now, use "
-    "--as to restore under another key, or with -r under another prefix. Retained files stay retained. With -r, "
-    "files come back with all their versions.\n\n"
-    "restore --at brings back every version and snapshot that you had at that time, also after ransomware and 'capsa "
-    "recover'. Later versions stay, as older ones. The other computers tell what arrived when, by their own clocks. "
-    "Files that were added since are counted, and stay. With --remove-added and a folder, they are moved to the bin "
-    "after you confirm, except those that may be older or were moved there.\n\n"
-    "empty names the removed files that no other computer has, and asks first at a terminal, unless --yes is given. "
-    "It cannot be undone. It also deletes what unfinished "
-    "puts left. Other computers keep their copies, so restoring may still work. Stored and retained "
-    "files are not touched."
+    "The bin is capsa's trash. Each computer that holds copies of a removed file keeps them for the number of days in "
+    "its setting 'bin_days' (30 by default), and then deletes them. Until then, they count against your quota on that "
+    "computer.\n\n"
+    "'bin list' shows whether each removed version is complete, incomplete or gone, on this computer and on the nodes "
+    "that answer. A version is not listed if the same content has been stored again under the same path.\n\n"
+    "'bin restore' puts removed files back among your stored files; use 'capsa get' to write them to a disk. It "
+    "verifies the local blocks, fetches the missing ones, and makes copies as 'capsa put' does. It exits with status "
+    "4 while some copies are missing. A file with a lost block is not restored. If the path now has different "
+    "content, use --as to restore under another path, or with -r under another prefix. Retention periods stay in "
+    "force. With -r, files are restored with all their versions.\n\n"
+    "'bin restore --at' restores every version and snapshot that you had at that time, even after a ransomware attack "
+    "and 'capsa recover'. Later versions are kept as older versions. The other computers report when each version "
+    "arrived, according to their own clocks. Files that were added after that time are counted and kept. With "
+    "--remove-added and a folder, they are moved to the bin after you confirm, except for files that may be older or "
+    "that were moved into the folder.\n\n"
+    "'bin empty' permanently deletes the contents of the bin on this computer, including other members' removed files "
+    "and the remains of interrupted uploads. It lists the removed files that no other computer has, and at a terminal "
+    "it asks for confirmation unless you give --yes. Other computers keep their copies, so you may still be able to "
+    "restore from them. Stored and retained files are not touched."
 )
 EXAMPLES: Final = (
-    ("capsa bin list", "list removed files, and until when they can be restored at least"),
-    ("capsa bin restore sea.jpg", "restore the newest removed version"),
-    ("capsa bin restore report.txt --version 2 --as old.txt", "restore another version, under another key"),
+    ("capsa bin list", "list removed files, and until when each can be restored"),
+    ("capsa bin restore sea.jpg", "restore the newest removed version of a file"),
+    ("capsa bin restore report.txt --version 2 --as old.txt", "restore a specific version under another name"),
     ("capsa bin restore -r photos", "restore a folder"),
-    ("capsa bin restore --at yesterday", "restore all files and snapshots as they were"),
-    ("capsa bin restore --at yesterday lake --remove-added", "also move files that were added since to the bin"),
-    ("capsa bin empty", "free the space of removed files on this computer now"),
+    ("capsa bin restore --at yesterday", "restore all files and snapshots as they were yesterday"),
+    (
+        "capsa bin restore --at yesterday lake --remove-added",
+        "restore one folder, and move the files that were added since to the bin",
+    ),
+    ("capsa bin empty", "permanently delete the bin's contents on this computer"),
 )
 
 
@@ -72,31 +78,37 @@ def add_options(parser: ArgumentParser) -> None:
     for name, summary, arguments in (
         ("list", "list removed files, and until when they can be restored", _add_list),
         ("restore", "restore removed files", _add_restore),
-        ("empty", "free the space of removed files on this computer now", _add_empty),
+        ("empty", "permanently delete the bin's contents on this computer", _add_empty),
     ):
-        action = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.", allow_abbrev=False)
+        action = actions.add_parser(
+            name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", allow_abbrev=False
+        )
         arguments(action)
         add_common(action, home=SUPPRESS, json=SUPPRESS, quiet=SUPPRESS)
 
 
 def _add_list(parser: ArgumentParser) -> None:
-    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="the beginning of their keys")
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="list only paths with this prefix")
     add_keys(parser)
 
 
 def _add_restore(parser: ArgumentParser) -> None:
-    parser.add_argument("keys", nargs="*", metavar="KEY", help="removed files; with -r or --at a prefix")
-    parser.add_argument("--at", metavar="WHEN", help="restore all versions and snapshots of that day or time")
-    parser.add_argument("--holder", metavar="NAME", help="with --at: believe only this computer about that time")
-    parser.add_argument("--remove-added", action="store_true", help="with --at: move files added since to the bin")
-    parser.add_argument("--yes", action="store_true", help="with --remove-added: do not ask first")
-    parser.add_argument("--as", dest="key", metavar="NEWKEY", help="restore one file under this key; with -r a prefix")
+    parser.add_argument("keys", nargs="*", metavar="STORED_PATH", help="removed files; with -r or --at, a prefix")
+    parser.add_argument("--at", metavar="WHEN", help="restore all versions and snapshots as of this day or time")
+    parser.add_argument("--holder", metavar="NAME", help="with --at: trust only this computer's record of that time")
+    parser.add_argument(
+        "--remove-added", action="store_true", help="with --at: move files that were added later to the bin"
+    )
+    parser.add_argument("--yes", action="store_true", help="with --remove-added: do not ask for confirmation")
+    parser.add_argument(
+        "--as", dest="key", metavar="NEW_PATH", help="restore one file under this path; with -r, under this prefix"
+    )
     parser.add_argument("--recursive", "-r", action="store_true", help="restore everything under a prefix")
     add_keys(parser)
 
 
 def _add_empty(parser: ArgumentParser) -> None:
-    parser.add_argument("--yes", action="store_true", help="do not ask first")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:

@@ -11,12 +11,13 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "The card says how to reach the network. It does not let anybody join. With the recovery words it brings your "
-    "files back on a new computer. Make a new card every few months, because members' addresses change."
+    "The contact card contains members' addresses and the network secret, which a new computer needs to find the "
+    "network. The card alone does not let anybody join. Together with your recovery words, it lets you recover your "
+    "files on a new computer. Save a new card every few months, because members' addresses change."
 )
 EXAMPLES: Final = (
     ("capsa card", "print the contact card"),
-    ("capsa card > card.txt", "write it to a file, to keep with your recovery words"),
+    ("capsa card > card.txt", "save the card in a file, to keep with your recovery words"),
 )
 
 

@@ -14,23 +14,27 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Small files and the parts of large ones lie together in packs, and a pack stays as long as anything in it is "
-    "needed. This moves what is needed out of packs that are less than half in use; they then go to the bin. Backups "
-    "do so by themselves once a week. A file that is moved gets a new cap, so only what 'capsa backup' stored is "
-    "moved, unless you give --all. What is shared, published, retained or offloaded always stays where it is."
+    "Small files and chunks of large files are stored together in packs, and a pack is kept as long as any part of it "
+    "is needed. This command repacks the needed data of packs that are less than half in use, and moves the old packs "
+    "to the bin. Backups do this automatically once a week.\n\n"
+    "A cap contains the file's position in a pack, so repacking invalidates it. For that reason, only files that "
+    "'capsa backup' stored are repacked, unless you give --all. Shared, published, retained and offloaded files are "
+    "never repacked."
 )
 EXAMPLES: Final = (
-    ("capsa compact --dry-run", "see how much space would come back"),
-    ("capsa compact", "get it back now"),
-    ("capsa compact --all", "also move what 'capsa put' stored: the caps of such files end"),
+    ("capsa compact --dry-run", "show how much space would be freed"),
+    ("capsa compact", "repack now"),
+    ("capsa compact --all", "also repack files that 'capsa put' stored, which invalidates their caps"),
 )
 _PINNED_SHARE: Final = 20
 """Bytes that cannot be freed are worth a word from one in so many on."""
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--all", action="store_true", help="also move files that 'put' stored, which ends their caps")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be freed, and do nothing")
+    parser.add_argument(
+        "--all", action="store_true", help="also repack files that 'capsa put' stored, which invalidates their caps"
+    )
+    parser.add_argument("--dry-run", action="store_true", help="show what would be freed, without changing anything")
     add_keys(parser)
 
 

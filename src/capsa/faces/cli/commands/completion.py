@@ -20,18 +20,21 @@ _PATIENCE_SECONDS: Final = 2.0
 """A person has pressed a key, and waits."""
 
 EXPLANATION: Final = (
-    "Completes commands, options and their values, and stored keys while a node runs and the keys are unlocked. It "
-    "never asks for a passphrase."
+    "The script completes commands, options and option values. While a node is running and your keys are unlocked, it "
+    "also completes the paths of stored files. It never asks for a passphrase."
 )
 EXAMPLES: Final = (
-    ("capsa completion bash > ~/.local/share/bash-completion/completions/capsa", "for bash 4.3 or newer"),
-    ("capsa completion zsh > ~/.zfunc/_capsa", "for zsh, if fpath contains ~/.zfunc"),
-    ("capsa completion fish > ~/.config/fish/completions/capsa.fish", "for fish"),
+    (
+        "capsa completion bash > ~/.local/share/bash-completion/completions/capsa",
+        "install completion for bash 4.3 or newer",
+    ),
+    ("capsa completion zsh > ~/.zfunc/_capsa", "install completion for zsh, if fpath contains ~/.zfunc"),
+    ("capsa completion fish > ~/.config/fish/completions/capsa.fish", "install completion for fish"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("shell", choices=("bash", "zsh", "fish"), help="the shell")
+    parser.add_argument("shell", choices=("bash", "zsh", "fish"), help="the shell to print the script for")
     parser.add_argument("--keys", metavar="PREFIX", help=SUPPRESS)
 
 

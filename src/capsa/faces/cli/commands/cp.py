@@ -20,27 +20,31 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import show_copies
 
 TARGETS: Final = (
-    "The last key is the new name. With a slash at its end it is the folder to go into, and '.' is the top. Nothing "
-    "of a folder is changed if one of its files is in the way. After an interruption, repeat the command with --merge."
+    "The last argument is the new path. If it ends with a slash, it is the destination folder, and '.' is the top "
+    "level. If any file of a folder conflicts with an existing file, the whole folder is left unchanged. After an "
+    "interruption, repeat the command with --merge."
 )
 EXPLANATION: Final = (
-    "A copy shares its data with the source, so it takes next to no time and space, and it stays when the source is "
-    "removed. It is as private as the source, in as many copies, with the same time and permissions. It has no older "
-    f"versions, and is not retained.\n\n{TARGETS}"
+    "The new file shares its data with the source, so copying takes almost no time or space. Removing the source does "
+    "not affect the new file. It has the source's privacy setting, number of copies, modification time and "
+    "permissions, but not its older versions or its retention period.\n\n"
+    f"{TARGETS}"
 )
 EXAMPLES: Final = (
     ("capsa cp report.txt report-2026.txt", "copy a file"),
     ("capsa cp photos/2019 archive/", "copy a folder, to archive/2019"),
-    ("capsa cp report.txt first.txt --version 1", "copy one version, as numbered by 'capsa history'"),
+    ("capsa cp report.txt first.txt --version 1", "copy one version, by its number in 'capsa history'"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("sources", nargs="+", metavar="KEY", help="stored files or folders")
-    parser.add_argument("target", metavar="PREFIX", help="the new name, or FOLDER/ to go into")
-    parser.add_argument("--recursive", "-r", action="store_true", help="changes nothing: folders are taken whole")
-    parser.add_argument("--merge", action="store_true", help="join a folder with one that exists")
-    parser.add_argument("--new-version", action="store_true", help="merge, and add versions where content differs")
+    parser.add_argument("sources", nargs="+", metavar="STORED_PATH", help="stored files or folders")
+    parser.add_argument("target", metavar="PREFIX", help="the new path, or FOLDER/ for a destination folder")
+    parser.add_argument(
+        "--recursive", "-r", action="store_true", help="has no effect: folders are always included whole"
+    )
+    parser.add_argument("--merge", action="store_true", help="merge a folder into an existing folder")
+    parser.add_argument("--new-version", action="store_true", help="merge, and add a version where content differs")
     add_keys(parser)
 
 

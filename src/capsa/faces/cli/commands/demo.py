@@ -30,7 +30,7 @@ from capsa.faces.cli.output import Screen, is_terminal
 from capsa.faces.cli.runner import signals_of_end
 
 EXAMPLES: Final = (
-    ("capsa demo", "start five nodes, kill two of them, and get the file back"),
+    ("capsa demo", "start five nodes, store a file, kill two nodes, and fetch the file"),
     ("capsa demo --keep --size 10MB", "use a small file, and leave the network running"),
 )
 _NAMES: Final = ("ann", "ben", "cleo", "dan", "eve")
@@ -45,8 +45,8 @@ _PROGRAM: Final = "capsa"
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--keep", action="store_true", help="leave the network running, and say how to use it")
-    parser.add_argument("--file", type=expanded, metavar="F", help="use this file")
+    parser.add_argument("--keep", action="store_true", help="leave the network running, and explain how to use it")
+    parser.add_argument("--file", type=expanded, metavar="FILE", help="store this file instead of a generated one")
     parser.add_argument("--size", default="256MB", metavar="SIZE", help="size of the generated file (default 256MB)")
 
 

@@ -18,21 +18,22 @@ from capsa.faces.cli.start import at_home
 _SIGNS: Final = {"added": "+", "removed": "-", "changed": "~"}
 
 EXPLANATION: Final = (
-    "WHEN is a snapshot's id or name, a day or a time, as 'capsa snapshots' shows them; 'now' is what is stored now. + "
-    "marks files that were added, - removed and ~ changed ones; 'metadata' means that only time, owner, permissions or "
-    "attributes changed. A file that moved is removed and added. What no snapshot covers is not compared."
+    "WHEN is the id or name of a snapshot, a day or a time, as 'capsa snapshots' shows them, or 'now' for the files "
+    "that are currently stored. In the output, + marks an added file, - a removed file and ~ a changed file. "
+    "'metadata' means that only the time, owner, permissions or attributes changed. A moved file is shown as removed "
+    "and added. Files that no snapshot covers are not compared."
 )
 EXAMPLES: Final = (
     ("capsa diff yesterday now photos/", "list what changed in a folder since yesterday"),
     ("capsa diff 2026-12-01 2026-12-15", "compare two days"),
-    ("capsa --json diff yesterday now | jq -r .key", "print only the keys, for a script"),
+    ("capsa --json diff yesterday now | jq -r .key", "print only the paths, for a script"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("before", metavar="WHEN", help="the earlier time")
     parser.add_argument("after", metavar="WHEN", help="the later time, or 'now'")
-    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="the beginning of the keys")
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="compare only paths with this prefix")
     add_keys(parser)
 
 

@@ -33,17 +33,18 @@ _PAINTS: Final = {Level.OK: Paint.GOOD, Level.NOTE: Paint.ACCENT, Level.WARNING:
 _PLURALS: Final = {Level.ERROR: "errors", Level.WARNING: "warnings"}
 
 EXPLANATION: Final = (
-    "--rebuild reads everything that is stored. For a week afterwards the node deletes only newly removed files."
+    "--rebuild reads all stored data to rebuild the block index. For a week afterwards, the node deletes only the "
+    "data of newly removed files."
 )
 EXAMPLES: Final = (
-    ("capsa doctor", "check the home, its clock, disk, ports and peers"),
-    ("capsa doctor > report.txt", "write a report for a person who helps you; it has no secrets"),
-    ("capsa doctor --rebuild", "rebuild the index while no node runs, and list damaged blocks"),
+    ("capsa doctor", "check the data directory, clock, disk, ports and peers"),
+    ("capsa doctor > report.txt", "write a report for somebody who helps you; it contains no secrets"),
+    ("capsa doctor --rebuild", "rebuild the block index while the node is stopped, and list damaged blocks"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--rebuild", action="store_true", help="rebuild the index of stored blocks, while no node runs")
+    parser.add_argument("--rebuild", action="store_true", help="rebuild the block index; the node must be stopped")
 
 
 def main(options: Namespace, screen: Screen) -> Exit:

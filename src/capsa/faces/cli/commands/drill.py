@@ -22,16 +22,17 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import without_empty
 
 EXPLANATION: Final = (
-    "Fetches your lists of files, your snapshots and a random sample of at most 200 MB from the other members, as a "
-    "new computer would, and checks them. Then it does the same with each target that is plugged in. "
-    "Copies on this computer do not count, and nothing is kept. At a terminal "
-    "it asks for your printed recovery words. Your node drills by itself once a month.\n\n"
-    "Exit code 0: all came back. 4: some files still wait for copies. 5: some are lost or damaged. 6: computers "
-    "that may have them are off, or there are only targets and none is plugged in."
+    "A drill is a test restore. It fetches your catalog, your snapshots and a random sample of at most 200 MB from "
+    "the other members, as a new computer would, and verifies them. It then does the same with each connected target. "
+    "Local copies are not used, and the fetched data is discarded. At a terminal, the command also asks for your "
+    "recovery words to check them. Your node runs a drill automatically once a month.\n\n"
+    "The exit status is 0 if everything could be fetched, 4 if some files are still waiting for copies, and 5 if some "
+    "files are lost or damaged. It is 6 if computers that may hold the files are offline, or if you have only targets "
+    "and none is connected."
 )
 EXAMPLES: Final = (
-    ("capsa drill", "try a sample"),
-    ("capsa drill --all", "fetch everything, older versions and snapshots too"),
+    ("capsa drill", "test the recovery of a random sample"),
+    ("capsa drill --all", "test the recovery of everything, including older versions and snapshots"),
 )
 
 _REASONS: Final = {
@@ -66,9 +67,12 @@ _KITS: Final = {
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--all", action="store_true", help="fetch everything, not a sample")
+    parser.add_argument("--all", action="store_true", help="fetch everything instead of a sample")
     parser.add_argument(
-        "--phrase-file", type=expanded, metavar="F", help="check the 24 words in this file ('-': stdin); default: ask"
+        "--phrase-file",
+        type=expanded,
+        metavar="FILE",
+        help="check the 24 recovery words in this file ('-' for stdin) instead of asking",
     )
     add_keys(parser)
 

@@ -14,19 +14,22 @@ from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Lists the folders in PREFIX, the largest first: the number of files, their size, that of older versions, and that "
-    "of removed files which only snapshots show. Equal files are stored once, but each is counted in its folder. "
-    "Without PREFIX, the space that all this takes is that of 'capsa balance', with snapshots and the bin."
+    "The command lists the folders in PREFIX, largest first. For each folder it shows the number of files, their "
+    "size, the size of older versions, and the size of removed files that remain only in snapshots. Identical files "
+    "are deduplicated, but each one is counted in its own folder. Without PREFIX, the command also shows the space "
+    "that is actually used, including snapshots and the bin, as 'capsa balance' reports it."
 )
 EXAMPLES: Final = (
-    ("capsa du", "see which folders take most space"),
-    ("capsa du photos --depth 2", "look two levels into a folder"),
+    ("capsa du", "show which folders take the most space"),
+    ("capsa du photos --depth 2", "show two levels of subfolders"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a folder (default: everything)")
-    parser.add_argument("--depth", type=parse_count, default=1, metavar="N", help="levels of folders (default: 1)")
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a stored folder (default: everything)")
+    parser.add_argument(
+        "--depth", type=parse_count, default=1, metavar="N", help="levels of subfolders to show (default: 1)"
+    )
     add_keys(parser)
 
 

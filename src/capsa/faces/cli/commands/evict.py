@@ -13,14 +13,14 @@ from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "This computer stores nothing more for an evicted owner. Their files are not lost: the node first makes sure that "
-    "other nodes have all copies, sends those that are missing, and then deletes its own, which may take hours. What "
-    "no other node has space for stays here. They remain a member of the network. Without a name, lists who is evicted "
-    "and how much of theirs is still here."
+    "This computer stops storing data for an evicted owner. The owner's files are not lost: the node first checks "
+    "that other nodes have all copies, sends the missing ones, and only then deletes its own, which can take hours. "
+    "Data for which no other node has space stays here. The owner remains a member of the network. Without a name, "
+    "the command lists the evicted owners and how much of their data is still here."
 )
 EXAMPLES: Final = (
     ("capsa evict Ben", "free the space that Ben's files use here"),
-    ("capsa evict", "see how much is still to be moved"),
+    ("capsa evict", "show how much data still has to be moved"),
     ("capsa evict --undo Ben", "store Ben's files again"),
 )
 _ADVICE: Final = "Invite another person, or ask others for more space. The node tries again."
@@ -28,7 +28,7 @@ _ADVICE: Final = "Invite another person, or ask others for more space. The node 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("names", nargs="*", metavar="OWNER", help="names or ids, as 'capsa peers' shows them")
-    parser.add_argument("--undo", action="store_true", help="store files of these owners again")
+    parser.add_argument("--undo", action="store_true", help="store these owners' files again")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

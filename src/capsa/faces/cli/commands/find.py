@@ -14,17 +14,17 @@ from capsa.faces.cli.output import Json, Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "PATTERN is a word of the name, or a pattern in quotes: '*.jpg' for names, 'photos/**/sea.jpg' for whole keys, as "
-    "in .gitignore. Accents do not matter, nor do capitals unless PATTERN has some. Removed files are found, too. "
-    "Dates are like 2026-12-15 or yesterday, ages like 7d. The first search reads the whole catalog, later ones what "
-    "is new."
+    "PATTERN is a word in the file name, or a quoted pattern as in .gitignore: '*.jpg' matches names, and "
+    "'photos/**/sea.jpg' matches whole paths. The search ignores accents, and it ignores case unless PATTERN contains "
+    "a capital letter. Removed files are found too. Write dates as 2026-12-15 or yesterday, and ages as 7d. The first "
+    "search reads the whole catalog; later searches read only its changes."
 )
 EXAMPLES: Final = (
-    ("capsa find holiday", "find names with this word, in whatever folder"),
-    ("capsa find '*.jpg' --newer 7d --larger 5MB", "find large pictures of the last week"),
-    ("capsa find --deleted --prefix letters/", "list what was removed from a folder"),
-    ("capsa find sea --prefix @", "find what members publish; --prefix @Ann: what Ann does"),
-    ("capsa find report.txt --all", "find every version"),
+    ("capsa find holiday", "find files with this word in their name, in any folder"),
+    ("capsa find '*.jpg' --newer 7d --larger 5MB", "find large pictures from the last week"),
+    ("capsa find --deleted --prefix letters/", "list the files that were removed from a folder"),
+    ("capsa find sea --prefix @", "search all published folders; --prefix @Ann searches only Ann's"),
+    ("capsa find report.txt --all", "find every version of a file"),
 )
 _STATES: Final = {
     "current": "",
@@ -39,19 +39,17 @@ _TIME_WIDTH: Final = 20
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("pattern", nargs="?", default="", metavar="PATTERN", help="a word, or a pattern in quotes")
     parser.add_argument(
-        "--type", default="", metavar="T", help="file, link, folder, or a media type: image, pdf, image/jpeg"
+        "--type", default="", metavar="TYPE", help="file, link, folder, or a media type: image, pdf, image/jpeg"
     )
-    parser.add_argument("--newer", metavar="WHEN", help="modified since that day or time, or within that time")
-    parser.add_argument("--older", metavar="WHEN", help="modified before")
-    parser.add_argument("--larger", metavar="SIZE", help="with more bytes, such as 10MB")
-    parser.add_argument("--smaller", metavar="SIZE", help="with fewer bytes")
-    parser.add_argument("--prefix", default="", metavar="P", help="the beginning of the keys")
+    parser.add_argument("--newer", metavar="WHEN", help="only files modified since this day or time, or this recently")
+    parser.add_argument("--older", metavar="WHEN", help="only files modified before this day, time or age")
+    parser.add_argument("--larger", metavar="SIZE", help="only files larger than this, such as 10MB")
+    parser.add_argument("--smaller", metavar="SIZE", help="only files smaller than this")
+    parser.add_argument("--prefix", default="", metavar="PREFIX", help="only paths with this prefix")
     which = parser.add_mutually_exclusive_group()
-    which.add_argument("--deleted", action="store_true", help="only what is not there any more")
-    which.add_argument("--all", action="store_true", help="all versions, not only the newest of each file")
-    which.add_argument(
-        "--at", default="", metavar="WHEN", help="only what a snapshot shows: its name, or a day or time"
-    )
+    which.add_argument("--deleted", action="store_true", help="only removed files")
+    which.add_argument("--all", action="store_true", help="list all versions, not only the newest of each file")
+    which.add_argument("--at", default="", metavar="WHEN", help="search a snapshot, given by its name, a day or a time")
     add_keys(parser)
 
 

@@ -18,17 +18,23 @@ from capsa.faces.cli.start import at_home
 _PERIODS: Final = {"hourly": "hours", "daily": "days", "weekly": "weeks", "monthly": "months", "yearly": "years"}
 
 EXPLANATION: Final = (
-    "Give ids, names or times (to the minute) of snapshots, or rules for which to keep. A rule keeps the last snapshot "
-    "of each hour, day and so on, for the last N that have one; a snapshot stays if any rule keeps it. The rules apply "
-    "to each folder and each computer by itself, together with those that it replaces, and spare snapshots that have a "
-    "name. N may be 'unlimited'.\n\n"
-    "Versions of files that only these snapshots showed go into the bin, unless they are current or "
-    "retained. Versions that never were in a snapshot stay."
+    "Give either the snapshots to forget, by id, name or time (to the minute), or rules for which snapshots to keep. "
+    "A rule such as --keep-daily N keeps the last snapshot of each of the last N days that have a snapshot. N may be "
+    "'unlimited'. A snapshot is kept if any rule keeps it, and rules never forget a named snapshot. The rules apply "
+    "separately to each folder and each computer; a computer is grouped with the computers that it replaced.\n\n"
+    "File versions that were only in the forgotten snapshots are moved to the bin, unless they are current or "
+    "retained. Versions that were never in a snapshot are kept."
 )
 EXAMPLES: Final = (
-    ("capsa forget --keep-daily 30 --keep-monthly 12 --dry-run", "show what these rules keep, and what they free"),
-    ("capsa forget --keep-within 30d --prefix photos", "forget older snapshots of one folder"),
-    ("capsa forget 'before the trip'", "forget one snapshot"),
+    (
+        "capsa forget --keep-daily 30 --keep-monthly 12 --dry-run",
+        "show which snapshots these rules keep, and how much space they free",
+    ),
+    (
+        "capsa forget --keep-within 30d --prefix photos",
+        "forget the snapshots of one folder, except for those of the last 30 days",
+    ),
+    ("capsa forget 'before the trip'", "forget one snapshot by its name"),
 )
 
 
@@ -37,8 +43,12 @@ def add_options(parser: ArgumentParser) -> None:
         "snapshots", nargs="*", metavar="WHEN", help="ids, names or times, as 'capsa snapshots' shows them"
     )
     add_rules(parser)
-    parser.add_argument("--prefix", metavar="PREFIX", help="only snapshots of this folder ('.': of everything)")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be forgotten, and forget nothing")
+    parser.add_argument(
+        "--prefix", metavar="PREFIX", help="only snapshots of this folder ('.': snapshots of everything)"
+    )
+    parser.add_argument(
+        "--dry-run", action="store_true", help="show what would be forgotten, without forgetting anything"
+    )
     add_keys(parser)
 
 
@@ -46,11 +56,11 @@ def add_rules(parser: ArgumentParser) -> None:
     """Add the rules that say which snapshots to keep."""
     parser.add_argument("--keep-last", metavar="N", help="keep the last N snapshots")
     for name, periods in _PERIODS.items():
-        parser.add_argument(f"--keep-{name}", metavar="N", help=f"keep the last one of each of N {periods}")
+        parser.add_argument(f"--keep-{name}", metavar="N", help=f"keep the last snapshot of each of N {periods}")
     parser.add_argument(
         "--keep-within",
         metavar="TIME",
-        help="keep all within this time before the newest, but for long pauses: 30d, 1y",
+        help="keep all snapshots this close to the newest, such as 30d or 1y; long pauses do not count",
     )
 
 

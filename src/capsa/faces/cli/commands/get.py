@@ -32,34 +32,40 @@ from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Existing files are not overwritten without --force. A file appears under its name only when it is complete "
-    "and checked. Run an interrupted get again: it continues where it stopped.\n\n"
-    "--range takes A-B (both included), A- (from A to the end) or -N (the last N bytes). With -r, links are "
-    "restored only if they stay within the folder; for a folder that you stored yourself, --all-links restores the "
-    "others, too. Your own files get their owners, attributes, hard links and holes back. One bad file does not stop "
-    "the rest. Files that are extra in an existing folder stay: 'capsa restore --delete' removes them."
+    "Existing files are overwritten only with --force. A file gets its final name only when it is complete and "
+    "verified. If the command is interrupted, run it again, and it continues where it stopped.\n\n"
+    "--range takes A-B (both included), A- (from A to the end) or -N (the last N bytes).\n\n"
+    "With -r, symbolic links are restored only if they point inside the folder. For a folder that you stored "
+    "yourself, --all-links restores the other links too. Your own files are restored with their owners, extended "
+    "attributes, hard links and sparse regions. A file that fails does not stop the others. Extra files in an "
+    "existing folder are left in place; 'capsa restore --delete' deletes them."
 )
 EXAMPLES: Final = (
     ("capsa get sea.jpg", "fetch a file into the current folder, under its own name"),
     ("capsa get -r photos -o restored", "fetch a folder, to restored/photos/…"),
-    ("capsa get -r photos --at 'last tuesday'", "fetch a folder as it was then, by its snapshots"),
+    ("capsa get -r photos --at 'last tuesday'", "fetch a folder as it was on that day, from its snapshots"),
     ("capsa get --cap-file cap.txt -o sea.jpg", "fetch a file that was shared with you"),
     ("capsa get film.mkv --range 0-1048575 -o -", "write the first MiB to stdout"),
-    ("capsa get report.txt --version 1 -o old.txt", "fetch an earlier version, as numbered by 'capsa history'"),
+    ("capsa get report.txt --version 1 -o old.txt", "fetch an earlier version, by its number in 'capsa history'"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "what", nargs="?", metavar="KEY|CAP", help="a key, or a cap that you were given ('-': stdin); with -r a prefix"
+        "what",
+        nargs="?",
+        metavar="STORED_PATH|CAP",
+        help="a stored file or a cap ('-' reads it from stdin); with -r, a prefix",
     )
-    parser.add_argument("--cap-file", type=expanded, metavar="F", help="a file with the cap")
+    parser.add_argument("--cap-file", type=expanded, metavar="FILE", help="read the cap from this file")
     parser.add_argument(
         "--output", "-o", type=expanded, metavar="PATH", help="write to this file or folder, or '-' for stdout"
     )
-    parser.add_argument("--recursive", "-r", action="store_true", help="fetch everything under PREFIX into a folder")
-    parser.add_argument("--all-links", action="store_true", help="with -r, also links that lead out of the folder")
-    parser.add_argument("--range", metavar="A-B", help="only these bytes, both included; or A-, or -N for the last N")
+    parser.add_argument("--recursive", "-r", action="store_true", help="fetch everything under a prefix into a folder")
+    parser.add_argument(
+        "--all-links", action="store_true", help="with -r: also restore links that point outside the folder"
+    )
+    parser.add_argument("--range", metavar="A-B", help="fetch only this byte range: A-B, A- or -N")
     add_at(parser)
     parser.add_argument("--force", action="store_true", help="overwrite existing files")
     add_attribute_options(parser)
@@ -69,7 +75,11 @@ def add_options(parser: ArgumentParser) -> None:
 def add_attribute_options(parser: ArgumentParser) -> None:
     """Add how the attributes of a folder's files are restored."""
     parser.add_argument("--numeric-ids", action="store_true", help="set owners and groups by number, not by name")
-    parser.add_argument("--privileged", action="store_true", help="also setuid, setgid, devices, security.*, trusted.*")
+    parser.add_argument(
+        "--privileged",
+        action="store_true",
+        help="also restore setuid and setgid bits, devices, and security.* and trusted.* attributes",
+    )
 
 
 def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None]:
@@ -97,7 +107,7 @@ def _cap_of(options: Namespace) -> Cap | None:
     """Return the cap that was given, in whatever way; None if it was a key."""
     if options.cap_file is not None:
         if options.what is not None:
-            raise UsageError("Two files were given.", "Give only one of KEY, CAP and --cap-file.")
+            raise UsageError("Two files were given.", "Give only one of STORED_PATH, CAP and --cap-file.")
         return parse_cap(read_text(options.cap_file))
     if options.what is None:
         raise UsageError("No file was given.", "Give a key, a cap, or --cap-file.")

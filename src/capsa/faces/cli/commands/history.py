@@ -17,8 +17,8 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN, show_mtime, show_offline, show_retention
 
 EXPLANATION: Final = (
-    "Other commands take a version by its number (1 is the oldest) or by its id, of which ten characters are "
-    "enough. Numbers can change when another of your devices comes back online; ids never do."
+    "Other commands accept a version by its number (1 is the oldest) or by its id. The first ten characters of an id "
+    "are enough. Numbers can change when another of your computers comes back online, but ids never change."
 )
 EXAMPLES: Final = (
     ("capsa history report.txt", "list all versions of a file, newest first"),

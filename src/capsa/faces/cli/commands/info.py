@@ -27,11 +27,14 @@ from capsa.faces.cli.versions import (
     show_target,
 )
 
-EXPLANATION: Final = "Asks every member for proof now. Members that do not answer are not counted."
+EXPLANATION: Final = (
+    "The command asks every node to prove now that it holds its blocks of the file. Copies on nodes that do not "
+    "answer are not counted."
+)
 EXAMPLES: Final = (
-    ("capsa info photos/2024/sea.jpg", "show its size and time, and how many blocks each node has"),
-    ("capsa info report.txt --at 'last tuesday'", "show the version of that day"),
-    ("capsa --json info sea.jpg", "the same for a script"),
+    ("capsa info photos/2024/sea.jpg", "show the file's size and time, and how many of its blocks each node holds"),
+    ("capsa info report.txt --at 'last tuesday'", "show the version that was current on that day"),
+    ("capsa --json info sea.jpg", "print the details as JSON, for a script"),
 )
 
 

@@ -18,18 +18,18 @@ from capsa.faces.cli.output import Screen
 _WORDS_A_LINE: Final = 6
 
 EXPLANATION: Final = (
-    "Write down the 24 recovery words that it prints, and keep them secret: they bring your files back if this "
-    "computer is lost. 'capsa kit' makes a page to print with them.\n\n"
+    "The command prints 24 recovery words. Write them down and keep them secret: you need them to recover your files "
+    "if this computer is lost. 'capsa kit' creates a printable recovery kit that contains them.\n\n"
     f"{PASSPHRASE}"
 )
 EXAMPLES: Final = (
-    ("capsa init --name Ann", "ask for a new passphrase, start a network, and print the recovery words"),
-    ("capsa init --copies 1 --no-passphrase", "a network for two members, and unencrypted keys"),
+    ("capsa init --name Ann", "ask for a new passphrase, create a network, and print the recovery words"),
+    ("capsa init --copies 1 --no-passphrase", "create a network for two members, and store the keys unencrypted"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--name", default="", metavar="N", help="your name, as others see it")
+    parser.add_argument("--name", default="", metavar="NAME", help="your name, as other members see it")
     parser.add_argument("--copies", default="3", metavar="N", help="copies on other nodes (default 3)")
     add_keys(parser, making=True)
 

@@ -13,17 +13,17 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Anyone with the invite can join, once. Send it in a way that others cannot read. You need not be online when "
-    "it is used: any member's node accepts the new member."
+    "An invite can be used once, by anyone who has it, so send it over a private channel. You do not have to be "
+    "online when it is used, because any member's node can accept the new member."
 )
 EXAMPLES: Final = (
     ("capsa invite", "print an invite for one person, valid for two days"),
-    ("capsa invite --expires 2h > invite.txt", "write one to a file, valid for two hours"),
+    ("capsa invite --expires 2h > invite.txt", "write an invite to a file, valid for two hours"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--expires", default="48h", metavar="TIME", help="how long it is valid (default 48h)")
+    parser.add_argument("--expires", default="48h", metavar="TIME", help="how long the invite is valid (default 48h)")
     add_keys(parser)
 
 

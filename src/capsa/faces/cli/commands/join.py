@@ -21,19 +21,21 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
 
 EXPLANATION: Final = (
-    "You get keys of your own: no other member can read your files. If no member answers now, run 'capsa up', and "
-    "joining completes by itself."
+    "You get your own encryption keys, so no other member can read your files. If no member is reachable now, run "
+    "'capsa up', and the node completes the join automatically."
 )
 EXAMPLES: Final = (
     ("capsa join --name Ben --invite-file invite.txt", "join with the invite in a file"),
-    ("capsa join --name Ben", "ask for the invite, so that the shell's history does not keep it"),
+    ("capsa join --name Ben", "ask for the invite, which keeps it out of the shell's history"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("invite", nargs="?", metavar="INVITE", help="the invite, or its file; default or '-': stdin")
-    parser.add_argument("--invite-file", type=expanded, metavar="F", help="a file with the invite")
-    parser.add_argument("--name", default="", metavar="N", help="your name, as others see it")
+    parser.add_argument(
+        "invite", nargs="?", metavar="INVITE", help="the invite, or a file that contains it (default or '-': stdin)"
+    )
+    parser.add_argument("--invite-file", type=expanded, metavar="FILE", help="read the invite from this file")
+    parser.add_argument("--name", default="", metavar="NAME", help="your name, as other members see it")
     add_keys(parser, making=True)
 
 

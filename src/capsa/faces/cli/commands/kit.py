@@ -31,21 +31,21 @@ _TEXT_CODE_MAX: Final = 666
 """Characters in a code of version 14, the largest (73 dots and a margin) that 80 columns hold: ISO/IEC 18004."""
 
 EXPLANATION: Final = (
-    "Anyone with the kit can read all your files and act as you. Print it, keep it where you keep your passport, "
+    "Anyone who has the recovery kit can read all your files and act as you. Print the kit, keep it in a safe place, "
     "and delete the file."
 )
 EXAMPLES: Final = (
-    ("capsa kit -o kit.html", "write a page to print, with a QR code"),
-    ("capsa kit --format text | lpr", "print it without writing it to a disk"),
+    ("capsa kit -o kit.html", "write a printable recovery kit with a QR code"),
+    ("capsa kit --format text | lpr", "print the kit without writing it to a disk"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "--output", "-o", type=expanded, metavar="PATH", help="write it to this new file (default or '-': stdout)"
+        "--output", "-o", type=expanded, metavar="PATH", help="write the kit to this new file (default or '-': stdout)"
     )
     parser.add_argument(
-        "--format", choices=("text", "html"), help="text or a page to print (default: by PATH's ending)"
+        "--format", choices=("text", "html"), help="plain text or printable HTML (default: by the extension of PATH)"
     )
     add_keys(parser)
 

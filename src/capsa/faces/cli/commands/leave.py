@@ -24,14 +24,15 @@ from capsa.faces.cli.output import Screen, is_terminal, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "The node takes nothing more, makes sure that other nodes have all copies that it keeps for others, and then this "
-    "computer is revoked. That may take hours: if interrupted, the node goes on, and so does the next 'capsa leave'. "
-    "If it is refused, the computer keeps copies for others as before. Your own files stay with the others."
+    "The node stops accepting data and makes sure that other nodes have all the copies that it holds for others. Then "
+    "this computer is revoked. This can take hours. If the command is interrupted, the node continues the work, and "
+    "so does the next 'capsa leave'. If the request to leave is refused, the computer keeps holding copies as before. "
+    "Your own files stay stored on the other members' computers."
 )
 EXAMPLES: Final = (
-    ("capsa leave", "leave once others have all copies"),
-    ("capsa leave --undo", "stay after all, while it has not ended"),
-    ("capsa leave --now --yes", "leave at once, without a question"),
+    ("capsa leave", "leave as soon as other nodes have all copies"),
+    ("capsa leave --undo", "cancel leaving, if it has not finished yet"),
+    ("capsa leave --now --yes", "leave immediately, without asking for confirmation"),
 )
 _LAST: Final = (
     "This is your last computer in this network. Your files stay with the others: the recovery words and any member's "
@@ -40,9 +41,11 @@ _LAST: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--now", action="store_true", help="do not wait for copies: some may be missing then")
-    parser.add_argument("--undo", action="store_true", help="stay in the network")
-    parser.add_argument("--yes", "-y", action="store_true", help="do not ask")
+    parser.add_argument(
+        "--now", action="store_true", help="leave without waiting; some files may be left with too few copies"
+    )
+    parser.add_argument("--undo", action="store_true", help="cancel leaving, and stay in the network")
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 

@@ -15,14 +15,14 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXAMPLES: Final = (
-    ("capsa lock", "make the node forget the keys now"),
-    ("capsa --json lock", "the same for a script"),
+    ("capsa lock", "make the node forget your unlocked keys now"),
+    ("capsa --json lock", "lock the keys and print the result as JSON"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--keychain", action="store_true", help="also remove the keys from this computer's keychain")
-    parser.add_argument("--unattended", action="store_true", help="also let the node read the passphrase file no more")
+    parser.add_argument("--unattended", action="store_true", help="also stop the node from reading the passphrase file")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -27,21 +27,25 @@ from capsa.faces.cli.versions import (
     show_target,
 )
 
-EXPLANATION: Final = "PREFIX is the beginning of the keys: photos also finds photos2/sea.jpg, photos/ does not."
+EXPLANATION: Final = (
+    "PREFIX is compared with the beginning of each path: 'photos' also matches photos2/sea.jpg, but 'photos/' does not."
+)
 EXAMPLES: Final = (
     ("capsa ls", "list all files"),
     ("capsa ls photos/2024/", "list a folder"),
-    ("capsa ls @Ann/films", "list a folder that another member publishes; 'capsa ls @' lists all of these"),
-    ("capsa ls photos --at yesterday", "list a folder as it was then, by its snapshots"),
-    ("capsa --json ls | jq -r .key", "print only the keys, for a script"),
+    ("capsa ls @Ann/films", "list a folder that another member publishes; 'capsa ls @' lists all published folders"),
+    ("capsa ls photos --at yesterday", "list a folder as it was yesterday, from its snapshots"),
+    ("capsa --json ls | jq -r .key", "print only the paths, for a script"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "prefix", nargs="?", default="", metavar="PREFIX", help="the beginning of the keys, or a folder's cap"
+        "prefix", nargs="?", default="", metavar="PREFIX", help="a path prefix, or the cap of a shared folder"
     )
-    parser.add_argument("--cap-file", type=expanded, metavar="F", help="a file with the cap of a shared folder")
+    parser.add_argument(
+        "--cap-file", type=expanded, metavar="FILE", help="read the cap of a shared folder from this file"
+    )
     add_at(parser)
     add_keys(parser)
 

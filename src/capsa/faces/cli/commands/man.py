@@ -14,14 +14,16 @@ from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import Screen
 
 EXAMPLES: Final = (
-    ("capsa man put | man -l -", "read the page of one command"),
-    ("capsa man -o ~/.local/share/man/man1", "write all pages to where man(1) finds them"),
+    ("capsa man put | man -l -", "read the man page of one command"),
+    ("capsa man -o ~/.local/share/man/man1", "install all man pages where man(1) finds them"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("page", nargs="?", metavar="COMMAND", help="print the page of this command (default: capsa)")
-    parser.add_argument("--output", "-o", type=expanded, metavar="DIR", help="write all pages into this folder")
+    parser.add_argument(
+        "page", nargs="?", metavar="COMMAND", help="print the man page of this command (default: capsa)"
+    )
+    parser.add_argument("--output", "-o", type=expanded, metavar="DIR", help="write all man pages into this folder")
 
 
 def main(options: Namespace, screen: Screen) -> None:

@@ -19,18 +19,18 @@ from capsa.faces.cli.output import Json, Screen, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Everybody stands below the member who invited them, with their devices. A device was last seen when its node "
-    "answered this one or, if it is yours, when it last stored something."
+    "Each member is listed, with their devices, below the member who invited them. 'Last seen' is the last time that "
+    "the device's node answered this node or, for your own devices, the last time that the device stored something."
 )
 EXAMPLES: Final = (
-    ("capsa members", "see who invited whom, and everybody's devices"),
-    ("capsa members --all", "see revoked members and devices, too"),
+    ("capsa members", "show all members, their devices, and who invited whom"),
+    ("capsa members --all", "include revoked members and devices"),
 )
 _OTHER_COLUMNS: Final = 50
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--all", action="store_true", help="also revoked members and devices")
+    parser.add_argument("--all", action="store_true", help="include revoked members and devices")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -22,22 +22,24 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.mount.session import load_fuse, serve
 
 EXPLANATION: Final = (
-    "now/ shows your files as they are. snapshots/ has a folder for each snapshot, named by its time, a link for each "
-    "name, and latest/ with the newest snapshot of each folder. Nothing can be changed, and only you can read it.\n\n"
-    "Only what is read is fetched. Reading fails within seconds where no node that answers has the data; the reason "
-    "is printed here.\n\n"
-    "It runs until Ctrl-C, or until the folder is unmounted. It needs the package fuse3 on Linux, macFUSE on macOS."
+    "In the mounted folder, now/ contains your current files. snapshots/ contains a folder for each snapshot, named "
+    "after its time, a link for each named snapshot, and latest/ with the newest snapshot of each folder. The mount "
+    "is read-only, and only you can access it.\n\n"
+    "Data is fetched on demand. If no reachable node has the data, the read fails within seconds, and this command "
+    "prints the reason.\n\n"
+    "The command runs until you press Ctrl-C or unmount the folder. It needs the package fuse3 on Linux, and macFUSE "
+    "on macOS."
 )
 EXAMPLES: Final = (
-    ("capsa mount ~/capsa", "show all files and snapshots in this folder, until Ctrl-C"),
-    ("capsa mount --json ~/capsa", "the same for a script, which waits for the first line"),
+    ("capsa mount ~/capsa", "mount all files and snapshots on this folder until you press Ctrl-C"),
+    ("capsa mount --json ~/capsa", "mount from a script, which waits for the first line of output"),
 )
 
 _REMEMBERED: Final = 16
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new name in one that exists")
+    parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new folder in an existing one")
     add_keys(parser)
 
 

@@ -12,14 +12,15 @@ from capsa.faces.cli.output import Screen
 __all__ = ["EXAMPLES", "EXPLANATION", "add_options", "main"]
 
 EXPLANATION: Final = (
-    "No data is sent, so a move takes next to no time. A file keeps all its versions, its privacy and its number of "
-    "copies, and the caps that you handed out stay valid. Snapshots go on showing the old name. Retained files and "
-    f"published folders are refused.\n\n{TARGETS}"
+    "No data is transferred, so moving takes almost no time. A file keeps its versions, its privacy setting and its "
+    "number of copies, and the caps that you have shared stay valid. Snapshots continue to show the old path. "
+    "Retained files and published folders cannot be moved.\n\n"
+    f"{TARGETS}"
 )
 EXAMPLES: Final = (
     ("capsa mv draft.txt report.txt", "rename a file"),
     ("capsa mv sea.jpg sky.jpg photos/", "move files into a folder"),
-    ("capsa mv pictures photos --merge", "move all that a folder holds into another"),
+    ("capsa mv pictures photos --merge", "move the contents of one folder into another"),
 )
 
 

@@ -18,16 +18,18 @@ from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Frees this computer's disk of stored files. First, one more node gets a copy, so that as many are left; "
-    "when the others have proven all copies, the one here is deleted. The files stay in 'capsa ls', and reading them "
-    "fetches them from the others, without keeping them here. With too few other nodes, nothing is deleted. Files of "
-    "up to 128 KiB stay. The originals in your own folders are not touched: delete them yourself."
+    "The command deletes the local copy of stored files to free space on this computer. First, one more node receives "
+    "a copy, so that the total number of copies stays the same. The local copy is deleted once the remote copies are "
+    "verified. If there are too few other nodes, nothing is deleted. Files of up to 128 KiB always keep their local "
+    "copy.\n\n"
+    "Offloaded files are still listed by 'capsa ls'. Reading one fetches it from other nodes without storing it here "
+    "again. Your original files are not touched, so delete them yourself if you no longer need them."
 )
 EXAMPLES: Final = (
-    ("capsa offload films/sea.mkv", "free this disk of one film"),
-    ("capsa offload -r films", "free it of a whole folder"),
-    ("capsa offload -r films --dry-run", "see which of its files are still on this disk"),
-    ("capsa offload --undo films/sea.mkv", "fetch the film back, and keep it here"),
+    ("capsa offload films/sea.mkv", "drop the local copy of one file"),
+    ("capsa offload -r films", "drop the local copies of a whole folder"),
+    ("capsa offload -r films --dry-run", "show which files of a folder still have a local copy"),
+    ("capsa offload --undo films/sea.mkv", "fetch the file, and keep a local copy again"),
 )
 _STAYS: Final = {
     "small": "stays here: it is small",
@@ -36,10 +38,10 @@ _STAYS: Final = {
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("keys", nargs="+", metavar="KEY", help="files to offload; with -r prefixes")
+    parser.add_argument("keys", nargs="+", metavar="STORED_PATH", help="files to offload; with -r, prefixes")
     parser.add_argument("--recursive", "-r", action="store_true", help="offload everything under a prefix")
-    parser.add_argument("--undo", action="store_true", help="fetch the files back, and keep them here")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be done, and do nothing")
+    parser.add_argument("--undo", action="store_true", help="fetch the files, and keep local copies again")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be done, without changing anything")
     add_keys(parser)
 
 

@@ -20,17 +20,21 @@ from capsa.faces.cli.output import Screen
 _WAYS: Final = "Give --new-passphrase-file, or --remove to store the keys unencrypted."
 
 EXPLANATION: Final = (
-    "The keys and the stored files stay the same. Earlier copies of the home still open with the old passphrase."
+    "The passphrase encrypts your keys on this computer. Changing it does not change the keys or the stored files. "
+    "Earlier copies of the data directory can still be unlocked with the old passphrase."
 )
 EXAMPLES: Final = (
-    ("capsa passphrase", "ask for the old passphrase, then twice for the new one"),
+    ("capsa passphrase", "ask for the old passphrase, and then twice for the new one"),
     ("capsa passphrase --remove", "store the keys unencrypted from now on"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "--new-passphrase-file", type=expanded, metavar="F", help="a file with the new one ('-': stdin)"
+        "--new-passphrase-file",
+        type=expanded,
+        metavar="FILE",
+        help="read the new passphrase from this file ('-' for stdin)",
     )
     parser.add_argument("--remove", action="store_true", help="store the keys unencrypted from now on")
     add_keys(parser)

@@ -21,11 +21,11 @@ from capsa.faces.cli.start import at_home
 NO_NODE: Final = "No node runs in this home: start it with 'capsa up'."
 
 EXPLANATION: Final = (
-    "A node that stops answering is suspect, and after 15 seconds gone. It may come back: computers at home are often "
-    "off."
+    "A node that stops answering is shown as 'suspect', and after 15 seconds as 'gone'. Such a node often comes back, "
+    "because personal computers are often switched off."
 )
 EXAMPLES: Final = (
-    ("capsa peers", "list every node: its owner, free space, and when it last answered"),
+    ("capsa peers", "list each node with its owner, its free space, and when it last answered"),
     ("capsa --json peers | jq '.nodes[].name'", "print only the names"),
 )
 

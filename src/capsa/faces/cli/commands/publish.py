@@ -18,22 +18,26 @@ from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "All members can list, find and fetch the files in a published folder, and those that you store there later, also "
-    "while your computers are off. They see its name, and those of the folders that it lies in. 'capsa unpublish' ends "
-    "this, but what a member has read by then cannot be taken back. Without PREFIX it lists what you publish.\n\n"
-    "Where a member reads @Ann/films, a file of their own whose key begins like that comes first."
+    "All members can list, search and fetch the files in a published folder, including files that you add later, even "
+    "while your computers are offline. Members also see the names of the folder and its parent folders. 'capsa "
+    "unpublish' stops publishing, but members keep what they have already fetched. Without PREFIX, the command lists "
+    "the folders that you publish.\n\n"
+    "If a member has stored a file of their own under a path such as @Ann/films, their own file takes precedence over "
+    "the published one."
 )
 EXAMPLES: Final = (
     ("capsa publish media/films", "let all members read this folder as @YOU/films"),
-    ("capsa publish media/films --name movies", "the same, as @YOU/movies"),
+    ("capsa publish media/films --name movies", "publish the folder under another name, as @YOU/movies"),
     ("capsa publish", "list the folders that you publish"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="the folder")
-    parser.add_argument("--name", default="", metavar="N", help="what others call it; by default its own name")
-    parser.add_argument("--yes", action="store_true", help="do not ask before the first time")
+    parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="the stored folder to publish")
+    parser.add_argument(
+        "--name", default="", metavar="NAME", help="the name that others see (default: the folder's name)"
+    )
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 

@@ -42,71 +42,88 @@ from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "If the key already has the same content, only missing copies are sent. Other content is refused without "
-    "--new-version. Run an interrupted put again: it continues where it stopped. A higher --copies than before adds "
-    "copies; a lower one changes nothing.\n\n"
-    "Keys of a folder begin with its name; those of '.' do not. Links are stored as links, and empty folders are "
-    "kept. Sockets, devices, and file systems of the kernel such as /proc are skipped and named. Files that match "
-    "a pattern in .capsaignore (as in .gitignore) or --exclude are left out. A file whose size, times and inode "
-    "are unchanged is not read again without --reread. One bad file does not stop the others.\n\n"
-    "With -r and --new-version, a file that became a folder, or a folder that became a file, is stored as it is "
-    "now; the old one goes into the bin, as with 'capsa rm'.\n\n"
-    "Stdin is stored even if the command that wrote it failed. --stdin-from runs the command itself, and stores "
-    "nothing if its exit code is not 0. Everything after it is the command with its arguments, without a shell; to "
-    "use one, write --stdin-from sh -c '…'.\n\n"
-    "--retain takes a duration (12h, 30d, 10y; a year has 365 days) or a day (2036-01-31). Until then the file "
-    "cannot be removed, not even by you. Repeating the command can only extend the time, and changes nothing if it "
-    "would extend it by less than a hundredth. An interrupted put can leave blocks that stay until that day.\n\n"
-    "--mirror takes out of the current view, as 'capsa rm' does, what is no longer in the folders: only files that "
-    "this computer stored from the same folder, and nothing that is excluded, skipped, unreadable, or on a disk that "
-    "is not mounted. A snapshot is made first. If more than five files and over a tenth of a folder would go, "
-    "nothing is removed, and the exit code is 7. It implies --new-version.\n\n"
-    "--watch implies -r and --new-version, but removes nothing. A file is stored some seconds after its last change. "
-    "'capsa backup --watch' has the node do this, without a terminal.\n\n"
-    "Exit code 4 means that the file is stored, but in fewer copies than wanted. The node makes the others; 'capsa "
-    "wait' waits for them. With --no-wait the command ends before any copy exists on another node: until then, "
-    "losing this computer loses the file."
+    "Use 'capsa backup' for backups with snapshots and schedules; this command stores individual files and folders. "
+    "If the stored path already has the same content, only missing copies are sent. Different content is refused "
+    "unless you give --new-version. If the command is interrupted, run it again, and it continues where it stopped. A "
+    "higher --copies than before adds copies; a lower one changes nothing.\n\n"
+    "The stored paths of a folder's files begin with the folder's name, unless the folder is given as '.'. Symbolic "
+    "links are stored as links, and empty folders are kept. Sockets, devices and kernel file systems such as /proc "
+    "are skipped and reported. Files that match --exclude or a pattern in .capsaignore (with the syntax of "
+    ".gitignore) are excluded. A file whose size, times and inode are unchanged is read again only with --reread. A "
+    "file that fails does not stop the others.\n\n"
+    "With -r and --new-version, a file that has become a folder, or a folder that has become a file, is stored in its "
+    "new form. The old file or folder is moved to the bin, as with 'capsa rm'.\n\n"
+    "Data from stdin is stored even if the command that wrote it failed. --stdin-from avoids this: capsa runs the "
+    "command itself, and stores nothing unless it exits with status 0. Everything after the option is the command and "
+    "its arguments, which run without a shell. To use a shell, write --stdin-from sh -c '…'.\n\n"
+    "--retain takes a duration (12h, 30d or 10y, where a year has 365 days) or a day (2036-01-31). Until then, nobody "
+    "can remove the file, not even you. Repeating the command can only extend the retention period, and an extension "
+    "of less than 1% is ignored. An interrupted command can leave blocks behind that are retained until that day.\n\n"
+    "--mirror also removes stored files that no longer exist in the local folders, as 'capsa rm' does. It removes "
+    "only files that this computer stored from the same folder, and never files that are excluded, skipped, "
+    "unreadable, or on a disk that is not mounted. A snapshot is created first. If more than five files and more than "
+    "a tenth of a folder would be removed, nothing is removed, and the exit status is 7. --mirror implies "
+    "--new-version.\n\n"
+    "--watch implies -r and --new-version, and removes nothing. Each file is stored a few seconds after its last "
+    "change. With 'capsa backup --watch', the node does this in the background.\n\n"
+    "Exit status 4 means that the file is stored, but has fewer copies than requested. The node makes the missing "
+    "copies, and 'capsa wait' waits for them. With --no-wait, the command exits before another node has a copy. If "
+    "this computer is lost before then, the file is lost too."
 )
 EXAMPLES: Final = (
     ("capsa put sea.jpg", "store a file under its own name"),
-    ("capsa put -r photos", "store a folder: photos/2024/sea.jpg and all other files"),
+    ("capsa put -r photos", "store a folder with all its files, such as photos/2024/sea.jpg"),
     (
         "capsa put --as backups/shop.sql --stdin-from pg_dump shop",
         "store the output of a command, if it succeeds",
     ),
-    ("tar -c music | capsa put - --as music.tar", "store stdin under this key"),
+    ("tar -c music | capsa put - --as music.tar", "store the data from stdin under this name"),
     ("capsa put -r --exclude '*.tmp' --dry-run .", "show what would be stored from the current folder"),
     ("capsa put sea.jpg --new-version", "store a changed file, and keep the earlier version"),
-    ("capsa put --watch photos", "store a folder, and what changes in it, until Ctrl-C"),
-    ("capsa put -r --mirror photos", "store a folder, and take out of the current view what was deleted in it"),
+    ("capsa put --watch photos", "store a folder, and keep storing its changes until you press Ctrl-C"),
+    ("capsa put -r --mirror photos", "store a folder, and remove the stored files that were deleted from it"),
     ("capsa put -r --retain 10y ledgers", "store a folder that cannot be removed for ten years"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("paths", nargs="+", metavar="PATH", help="files, or folders with -r; '-' is stdin")
-    parser.add_argument("--as", dest="key", metavar="KEY", help="store one file under this key; with -r a prefix")
-    parser.add_argument("--recursive", "-r", action="store_true", help="store folders with everything in them")
+    parser.add_argument("paths", nargs="+", metavar="PATH", help="files, or folders with -r; '-' reads stdin")
+    parser.add_argument(
+        "--as", dest="key", metavar="STORED_PATH", help="store one file under this path; with -r, under this prefix"
+    )
+    parser.add_argument("--recursive", "-r", action="store_true", help="store folders with all their contents")
     parser.add_argument(
         "--stdin-from",
         action=TakesCommand,
         nargs=REMAINDER,
         metavar="PROGRAM",
-        help="store the output of a command, if it succeeds; must come last, followed by its arguments",
+        help="store the output of a program if it succeeds; give this option last, followed by the arguments",
     )
-    parser.add_argument("--exclude", action="append", metavar="G", help="leave out matching files, as in .capsaignore")
-    parser.add_argument("--one-file-system", action="store_true", help="leave out other file systems below a folder")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be stored, and store nothing")
-    parser.add_argument("--copies", metavar="N", help="copies on other nodes (default: the network's)")
-    parser.add_argument("--private", action="store_true", help="encrypt each file with its own key (no deduplication)")
-    parser.add_argument("--new-version", action="store_true", help="add a version if the key has other content")
-    parser.add_argument("--no-wait", action="store_true", help="end when it is stored here; the node makes the copies")
-    parser.add_argument("--reread", action="store_true", help="also read files that seem unchanged")
-    parser.add_argument("--snapshot", action="store_true", help="make a snapshot of what was found in the folders")
-    parser.add_argument("--mirror", action="store_true", help="take out of the view what is no longer in the folders")
-    parser.add_argument("--mirror-max", metavar="N", help="let --mirror remove so many files of a folder, or 30%%")
-    parser.add_argument("--watch", action="store_true", help="go on storing what changes in folders, until Ctrl-C")
-    parser.add_argument("--retain", metavar="TIME", help="it cannot be removed for this long, or until this day")
+    parser.add_argument(
+        "--exclude", action="append", metavar="PATTERN", help="exclude matching files; the syntax is that of .gitignore"
+    )
+    parser.add_argument("--one-file-system", action="store_true", help="do not descend into other file systems")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be stored, without storing anything")
+    parser.add_argument("--copies", metavar="N", help="number of copies on other nodes (default: see 'capsa copies')")
+    parser.add_argument(
+        "--private", action="store_true", help="encrypt each file with a key of its own, which disables deduplication"
+    )
+    parser.add_argument(
+        "--new-version", action="store_true", help="add a version if the stored file has different content"
+    )
+    parser.add_argument(
+        "--no-wait", action="store_true", help="exit once the data is stored locally; the node makes the copies"
+    )
+    parser.add_argument("--reread", action="store_true", help="read all files, even those that look unchanged")
+    parser.add_argument("--snapshot", action="store_true", help="create a snapshot of the stored folders")
+    parser.add_argument("--mirror", action="store_true", help="remove stored files that no longer exist in the folders")
+    parser.add_argument(
+        "--mirror-max", metavar="N", help="let --mirror remove up to N files of a folder, or a share such as 30%%"
+    )
+    parser.add_argument(
+        "--watch", action="store_true", help="keep storing changes in the folders until you press Ctrl-C"
+    )
+    parser.add_argument("--retain", metavar="TIME", help="prevent removal for this long, or until this day")
     add_keys(parser)
 
 
@@ -207,7 +224,7 @@ async def _note_folders(connection: HomeConnection, options: Namespace, sources:
             from capsa.api.backup.ownership import find_clash  # here, since few puts need it
 
             if clash := await find_clash(connection, path, key):
-                screen.note(one_line(f"{clash.message} This put mixes the two; --as KEY keeps them apart."))
+                screen.note(one_line(f"{clash.message} This put mixes the two; --as NAME keeps them apart."))
         if options.key is None and not options.dry_run and find_place(connection.home.root, path) is None:
             note_place(connection.home.root, path, key)
 

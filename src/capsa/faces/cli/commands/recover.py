@@ -39,23 +39,33 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, service_of
 
 EXPLANATION: Final = (
-    "This computer becomes another device of the same owner: it can list and fetch all files, and what you store "
-    "here appears on the other devices. If fewer than three members answer, very recent files may be missing: "
-    "repeat the command when more are online.\n\n"
-    "--from recovers from a target, with the words alone, and no member need answer. The target is only read. Keep it "
-    "plugged in until your files are restored. With a kit or a card, --from also takes the data directory of a dead "
-    "computer, or the prefix of a node that stored in a bucket, and copies your data from there. Repeat it with "
-    "another store if blocks are missing.\n\n"
-    "--replaces revokes a lost computer of yours for good, unless it still answers. This one goes on with its folders, "
-    "for --mirror, snapshots and backups. At a terminal you are asked; --replaces '' means none."
+    "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "
+    "here appear on your other devices. If fewer than three members answer, the newest files may be missing. In that "
+    "case, repeat the command when more members are online.\n\n"
+    "--from recovers from a target. That needs only the recovery words, and no member has to be online. The target is "
+    "only read. Keep it connected until your files are restored. With a recovery kit or a contact card, --from also "
+    "accepts the data directory of a failed computer, or the S3 prefix of a node that stored its data in a bucket, "
+    "and copies your data from there. If blocks are still missing, repeat the command with another location.\n\n"
+    "--replaces permanently revokes one of your computers that is lost, unless that computer still answers. This "
+    "computer then takes over its folders for backups, snapshots and --mirror. At a terminal, the command asks which "
+    "computer to replace; --replaces '' replaces none."
 )
 EXAMPLES: Final = (
-    ("capsa recover --from /media/usb", "from a disk that was a target; asks for the 24 words"),
-    ("capsa recover --kit kit.txt --name laptop", "with a recovery kit, which has the words and a card"),
-    ("capsa recover --kit kit.txt --from /mnt/ben/capsa", "from the data directory of a friend's dead computer"),
-    ("capsa recover --kit kit.txt card.txt", "with another member's card, if the kit's is too old"),
-    ("capsa recover --phrase-file words.txt capsa-card:…", "with a card, and the 24 words in a file"),
-    ("capsa recover --replaces laptop", "in a home that is there: take the place of a lost computer"),
+    ("capsa recover --from /media/usb", "recover from a backup disk; the command asks for the 24 recovery words"),
+    (
+        "capsa recover --kit kit.txt --name laptop",
+        "recover with a recovery kit, which contains the words and a contact card",
+    ),
+    (
+        "capsa recover --kit kit.txt --from /mnt/ben/capsa",
+        "recover from the data directory of a friend's failed computer",
+    ),
+    ("capsa recover --kit kit.txt card.txt", "use another member's contact card, if the kit's card is out of date"),
+    (
+        "capsa recover --phrase-file words.txt capsa-card:…",
+        "recover with a contact card and a file that contains the recovery words",
+    ),
+    ("capsa recover --replaces laptop", "on a computer that is already set up: replace a lost computer"),
 )
 _WHICH: Final = "\nDoes this computer replace a lost one? That one is shut out for good, and its folders go on here.\n"
 _NUMBER: Final = "Type its number, or press Enter for none: "
@@ -63,20 +73,29 @@ _NUMBER: Final = "Type its number, or press Enter for none: "
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "card", nargs="?", metavar="CARD|INVITE", help="a contact card, an invite, or a file; '-': stdin"
+        "card",
+        nargs="?",
+        metavar="CARD|INVITE",
+        help="a contact card, an invite, or a file with either ('-' for stdin)",
     )
     parser.add_argument(
-        "--kit", type=expanded, metavar="F", help="a file with a recovery kit (words and card); CARD replaces its card"
+        "--kit",
+        type=expanded,
+        metavar="FILE",
+        help="read the recovery kit from this file; CARD overrides its contact card",
     )
     parser.add_argument(
-        "--phrase-file", type=expanded, metavar="F", help="a file with the 24 words ('-': stdin); default: ask"
+        "--phrase-file",
+        type=expanded,
+        metavar="FILE",
+        help="read the 24 recovery words from this file ('-' for stdin) instead of asking",
     )
     parser.add_argument(
-        "--from", dest="source", metavar="PLACE", help="a target, a data directory or s3://BUCKET/PREFIX to read"
+        "--from", dest="source", metavar="PLACE", help="recover from this target, data directory or s3://BUCKET/PREFIX"
     )
     add_service(parser)
-    parser.add_argument("--name", default="", metavar="N", help="a name for this computer, such as laptop")
-    parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and go on with its folders")
+    parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer, such as laptop")
+    parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and take over its folders")
     add_keys(parser, making=True)
 
 

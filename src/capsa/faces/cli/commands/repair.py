@@ -12,25 +12,29 @@ from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
 
 EXPLANATION: Final = (
-    "Checks all copies as 'capsa verify' does, has your node make the missing ones, and waits for them. Your node also "
-    "repairs by itself; this is for when you do not want to wait. Interrupted, it leaves the rest to the node. "
-    "Targets that are plugged in are read whole; they and this computer repair each other.\n\n"
-    "Without KEY, it also renews missing claims, repairs snapshots whose lost content is stored again, and releases "
-    "data that nothing needs. Data whose origin it cannot explain is released only after a week.\n\n"
-    "Exit codes are those of 'capsa verify', after the repair."
+    "The command checks all copies as 'capsa verify' does, tells your node to make the missing ones, and waits for "
+    "them. Your node also repairs automatically, so you need this command only to start a repair now. If you "
+    "interrupt the command, the node finishes the repair. Connected targets are read completely, and damaged data on "
+    "a target or on this computer is repaired from the other.\n\n"
+    "Without STORED_PATH, the command also renews missing claims (the pins that make nodes keep your data), repairs "
+    "snapshots whose lost content has been stored again, and releases data that is no longer needed. Data of unknown "
+    "origin is released only after a week.\n\n"
+    "The exit status is the one that 'capsa verify' would have after the repair."
 )
 EXAMPLES: Final = (
     ("capsa repair", "make all missing copies"),
-    ("capsa repair photos", "only those of a folder, a file, or all keys that begin so"),
+    ("capsa repair photos", "repair only one file, one folder, or all paths with this prefix"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("key", nargs="?", default="", metavar="KEY", help="a file or folder (default: everything)")
+    parser.add_argument("key", nargs="?", default="", metavar="STORED_PATH", help="a file or folder (default: all)")
     parser.add_argument(
-        "--release-unneeded", action="store_true", help="release unexplained data now, also of revoked computers"
+        "--release-unneeded",
+        action="store_true",
+        help="release data of unknown origin now, including that of revoked computers",
     )
-    parser.add_argument("--yes", action="store_true", help="do not ask first")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 

@@ -13,13 +13,13 @@ from capsa.faces.cli.start import tell_of_silence
 from capsa.faces.service.homes import installed_service, may_change, restart_service
 
 EXPLANATION: Final = (
-    "The node ends in order and starts again where it ran, with the options that it was started with, and with what is "
-    "installed and set now. If 'capsa service' installed a service for this home, that is restarted. The node forgets "
-    "keys that were unlocked. Running commands continue when it is back."
+    "The node shuts down cleanly and starts again in the same place with the same options, using the installed "
+    "version of capsa and the current settings. If 'capsa service' installed a service for this data directory, that "
+    "service is restarted. Unlocked keys are locked again. Running commands continue when the node is back."
 )
 EXAMPLES: Final = (
-    ("capsa restart", "after an upgrade, or a change of capsa.toml"),
-    ("capsa --json restart", "the same for a script"),
+    ("capsa restart", "restart the node after an upgrade or a change to capsa.toml"),
+    ("capsa --json restart", "restart the node and print the result as JSON"),
 )
 
 

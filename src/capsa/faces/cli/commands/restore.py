@@ -35,26 +35,30 @@ from capsa.faces.cli.point_in_time import add_at, name_snapshot, note_covered
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Brings back the newest backup, or the one of --at, with links, times, permissions, owners and attributes. With "
-    "-o DIR it lands in DIR/NAME, with --into DIR in DIR itself; -o - writes a tar stream. The exit code is 1 if a "
-    "file fails, or if the backup could not read one properly; each is named.\n\n"
-    "In a folder that exists, only what differs is fetched. Run an interrupted restore again to continue with the same "
-    "snapshot. Until it is finished or dismissed, backups keep the files that are still missing. "
-    "The computers that hold the copies need not be online together: each "
-    "run fetches all that is reachable, and --wait continues whenever another one is back.\n\n"
-    "Files that differ are replaced only with --overwrite. Extra files are named, and deleted only with --delete, "
-    "which spares what the backup excluded or could not read. Before either, capsa shows the counts, asks, and "
-    f"stores the old files under {SAVED}/. --include and --exclude take patterns as in .capsaignore, and also "
-    "limit --delete.\n\n"
-    "What cannot be restored, such as an owner if you are not root, is counted and named, and the file is then never "
-    "more open than it was."
+    "The command restores the newest snapshot, or the one that --at selects, with links, times, permissions, owners "
+    "and extended attributes. With -o DIR the folder is restored to DIR/NAME, and with --into DIR its contents are "
+    "restored directly into DIR. -o - writes a tar stream to stdout. The exit status is 1 if a file cannot be "
+    "restored, or if the backup could not read a file properly. Each such file is listed.\n\n"
+    "When restoring into an existing folder, capsa fetches only the files that differ. If the command is interrupted, "
+    "run it again to continue with the same snapshot. Until the restore is finished or dismissed, backups do not "
+    "treat the missing files as deleted. The computers that hold the copies do not have to be online at the same "
+    "time: each run fetches all reachable data, and --wait continues whenever another computer comes online.\n\n"
+    "Files that differ are replaced only with --overwrite. Extra files are listed, and are deleted only with "
+    "--delete, which never deletes files that the backup excluded or could not read. Before it overwrites or deletes, "
+    f"capsa shows the number of files, asks for confirmation, and stores the old files under {SAVED}/. --include and "
+    "--exclude take patterns as in .gitignore, and they also limit --delete.\n\n"
+    "Metadata that cannot be restored, such as the owner when you are not root, is counted and reported. Such a file "
+    "never gets wider permissions than it had."
 )
 EXAMPLES: Final = (
     ("capsa restore Documents -o back", "restore a folder, to back/Documents"),
-    ("capsa restore Documents/tax.pdf --in-place --at yesterday", "bring one file back to where it was"),
-    ("capsa restore ~/Documents --in-place --overwrite --delete", "make the folder what it was"),
-    ("capsa restore Documents --into papers --include '*.pdf'", "restore some files, to papers/"),
-    ("capsa restore Documents -o - | gzip > Documents.tar.gz", "write an archive"),
+    (
+        "capsa restore Documents/tax.pdf --in-place --at yesterday",
+        "restore yesterday's version of one file to its original location",
+    ),
+    ("capsa restore ~/Documents --in-place --overwrite --delete", "make the folder identical to its newest snapshot"),
+    ("capsa restore Documents --into papers --include '*.pdf'", "restore only the PDF files, into papers/"),
+    ("capsa restore Documents -o - | gzip > Documents.tar.gz", "write the folder to a compressed tar archive"),
     ("capsa restore etc -o /mnt --privileged --numeric-ids", "restore system files for another system, as root"),
 )
 _NAMED_MAX: Final = 10
@@ -63,21 +67,21 @@ _NOT_FOR_TAR: Final = ("json", "overwrite", "delete", "dry_run", "wait", "numeri
 
 def add_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
-    add("stored", metavar="KEY", help="a folder or file that was backed up, by its name or its path")
-    add("--output", "-o", type=expanded, metavar="DIR", help="restore it to DIR/NAME; - writes a tar stream")
-    add("--into", type=expanded, metavar="DIR", help="restore its content into exactly this folder")
-    add("--in-place", action="store_true", help="restore it to where it came from")
+    add("stored", metavar="STORED_PATH", help="a backed-up folder or file, by its stored name or its local path")
+    add("--output", "-o", type=expanded, metavar="DIR", help="restore to DIR/NAME; '-' writes a tar stream to stdout")
+    add("--into", type=expanded, metavar="DIR", help="restore the folder's contents directly into DIR")
+    add("--in-place", action="store_true", help="restore to the original location")
     add_at(parser)
-    add("--include", action="append", metavar="G", help="restore only matching files and folders")
-    add("--exclude", action="append", metavar="G", help="leave out matching files and folders")
-    add("--overwrite", action="store_true", help="replace files that differ")
-    add("--overwrite-all", action="store_true", help="the same, also by older or inconsistent versions")
-    add("--delete", action="store_true", help="delete files in the folder that it did not have")
-    add("--dry-run", action="store_true", help="show what would be done, and do nothing")
-    add("--wait", action="store_true", help="wait for holders that are offline, and continue when they are back")
-    add("--yes", action="store_true", help="do not ask before overwriting or deleting")
-    add("--no-backup", action="store_true", help="do not store what is overwritten or deleted")
-    add("--dismiss", action="store_true", help="give up an unfinished restore, and restore nothing")
+    add("--include", action="append", metavar="PATTERN", help="restore only matching files and folders")
+    add("--exclude", action="append", metavar="PATTERN", help="exclude matching files and folders")
+    add("--overwrite", action="store_true", help="overwrite files that differ from the snapshot")
+    add("--overwrite-all", action="store_true", help="overwrite even with older or inconsistent versions")
+    add("--delete", action="store_true", help="delete local files that are not in the snapshot")
+    add("--dry-run", action="store_true", help="show what would be done, without changing anything")
+    add("--wait", action="store_true", help="wait for offline computers, and continue when they come online")
+    add("--yes", action="store_true", help="overwrite and delete without asking for confirmation")
+    add("--no-backup", action="store_true", help="do not store files before overwriting or deleting them")
+    add("--dismiss", action="store_true", help="abandon an unfinished restore instead of restoring")
     add_attribute_options(parser)
     add_keys(parser)
 

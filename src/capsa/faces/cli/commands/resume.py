@@ -24,26 +24,32 @@ from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "After 'capsa recover --replaces', the scheduled backups of the lost computer are paused. Without KEY, lists those "
-    "of all your computers. --restore first restores the last whole backup, and overwrites nothing; run it again to "
-    "continue. A backup is not resumed while its folder lacks files."
+    "After 'capsa recover --replaces', the scheduled backups of the lost computer are paused. Without STORED_PATH, "
+    "this command lists the scheduled backups of all your computers. --restore first restores the last complete "
+    "backup, without overwriting any file; if it is interrupted, run it again to continue. A backup is not resumed "
+    "while files are missing from its folder."
 )
 EXAMPLES: Final = (
-    ("capsa resume", "list the scheduled backups, and see which are paused"),
-    ("capsa resume documents --restore", "restore a folder to its old place, and back it up as before"),
-    ("capsa resume documents --restore --folder ~/Papers", "the same in another place"),
-    ("capsa resume music --dismiss", "do not back it up here; its files stay stored"),
+    ("capsa resume", "list the scheduled backups, and show which are paused"),
+    ("capsa resume documents --restore", "restore a folder to its original location, and resume its backup"),
+    (
+        "capsa resume documents --restore --folder ~/Papers",
+        "restore the folder to another location, and back it up from there",
+    ),
+    ("capsa resume music --dismiss", "do not resume this backup; its files stay stored"),
 )
 _LOCKED: Final = f"Scheduled backups will not run, since the node would find the keys locked. {WAYS}"
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("key", nargs="?", metavar="KEY", help="a paused backup; default: list all")
-    parser.add_argument("--restore", action="store_true", help="first restore the folder from its last whole backup")
-    parser.add_argument("--wait", action="store_true", help="with --restore: wait for holders that are offline")
-    parser.add_argument("--folder", type=expanded, metavar="PATH", help="the folder here; default: its old place")
-    parser.add_argument("--anyway", action="store_true", help="resume although the folder lacks files")
-    parser.add_argument("--dismiss", action="store_true", help="do not resume it, and stop listing it")
+    parser.add_argument("key", nargs="?", metavar="STORED_PATH", help="a paused backup (default: list all)")
+    parser.add_argument("--restore", action="store_true", help="first restore the folder's last complete backup")
+    parser.add_argument("--wait", action="store_true", help="with --restore: wait for offline computers")
+    parser.add_argument(
+        "--folder", type=expanded, metavar="PATH", help="the local folder (default: its original location)"
+    )
+    parser.add_argument("--anyway", action="store_true", help="resume even if files are missing from the folder")
+    parser.add_argument("--dismiss", action="store_true", help="do not resume the backup, and stop listing it")
     add_keys(parser)
 
 

@@ -26,18 +26,19 @@ from capsa.faces.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "A revoked device can no longer connect to any member, and a revoked owner with none of their devices. Shows who "
-    "and what is affected, and asks before it does anything. If they have the last copies of files of yours, these "
-    "are fetched first. What cannot be fetched is named, and with --yes it is lost, unless --if-safe is given.\n\n"
-    "Who leads the network (the founder, until another takes over) can revoke every other owner, a member those whom "
-    "they invited, and everybody their own devices. Members whom a revoked owner invited stay, unless --with-invitees "
-    "is given."
+    "A revoked device can no longer connect to any member. Revoking a member revokes all of that member's devices. "
+    "The command shows who and what is affected, and asks for confirmation first. If the affected computers hold the "
+    "last copies of any of your files, those copies are fetched first. Files that cannot be fetched are listed. With "
+    "--yes, those files are lost, unless you also give --if-safe.\n\n"
+    "The network's leader (the founder, until another member takes over) can revoke any other member. Members can "
+    "revoke the people whom they invited, and their own devices. People whom a revoked member invited remain members, "
+    "unless you give --with-invitees."
 )
 EXAMPLES: Final = (
-    ("capsa revoke laptop", "shut out a device of yours that is lost or sold"),
-    ("capsa revoke laptop --stolen", "also keep the network's next secret from the thief"),
+    ("capsa revoke laptop", "revoke one of your devices that was lost or sold"),
+    ("capsa revoke laptop --stolen", "revoke a stolen device, and change the network secret"),
     ("capsa revoke Ben", "end Ben's membership"),
-    ("capsa revoke Ben --with-invitees", "also that of everybody who came through Ben"),
+    ("capsa revoke Ben --with-invitees", "revoke Ben and everybody who joined through Ben"),
 )
 _WIDTH: Final = 79
 _NAMED_MAX: Final = 8
@@ -57,13 +58,15 @@ _ADVICE: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("name", metavar="OWNER|DEVICE", help="a name or id, as 'capsa members' shows it")
-    parser.add_argument("--with-invitees", action="store_true", help="also revoke everybody who came through them")
     parser.add_argument(
-        "--stolen", action="store_true", help="also change the network's secret, and say what is left to do"
+        "--with-invitees", action="store_true", help="also revoke everybody who joined through this member"
     )
-    parser.add_argument("--now", action="store_true", help="do not look for last copies, nor fetch them first")
-    parser.add_argument("--if-safe", action="store_true", help="refuse if a file of yours might be lost")
-    parser.add_argument("--yes", "-y", action="store_true", help="do not ask")
+    parser.add_argument(
+        "--stolen", action="store_true", help="also change the network secret, and list the remaining steps"
+    )
+    parser.add_argument("--now", action="store_true", help="do not look for last copies or fetch them first")
+    parser.add_argument("--if-safe", action="store_true", help="refuse if any of your files might be lost")
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 

@@ -20,30 +20,33 @@ from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Removed files no longer appear in 'capsa ls' and cannot be fetched. For 30 days 'capsa bin restore' can "
-    "bring them back, unless the bin is emptied. Nodes that hold copies are told to delete them, which begins as "
-    "soon as one other member is online. The same content under other keys stays.\n\n"
-    "Files that were stored with --retain are refused until their time is up; with -r or several keys, the others "
-    "are removed. With -r, '.' stands for everything."
+    "Removed files are moved to the bin. They no longer appear in 'capsa ls' and cannot be fetched, but 'capsa bin "
+    "restore' can restore them for 30 days, unless the bin is emptied. Their space is freed after that time. The "
+    "nodes that hold copies learn of the removal as soon as one other member is online. Identical content under other "
+    "paths is not affected.\n\n"
+    "Files that were stored with --retain cannot be removed until their retention period ends. With -r or several "
+    "paths, the other files are still removed. With -r, '.' means all files."
 )
 EXAMPLES: Final = (
     ("capsa rm sea.jpg", "remove a file with all its versions"),
-    ("capsa rm report.txt --version 1", "remove one version, as numbered by 'capsa history'"),
+    ("capsa rm report.txt --version 1", "remove one version, by its number in 'capsa history'"),
     ("capsa rm -r photos/2019", "remove a folder"),
     ("capsa rm -r --dry-run photos", "show what would be removed"),
-    ("capsa rm -r --hidden backups", "free the space of what a program without the right to delete has deleted"),
-    ("capsa rm --from-snapshots diary.txt", "remove a file from all snapshots, too"),
+    ("capsa rm -r --hidden backups", "remove the files that a program without the delete permission has hidden"),
+    ("capsa rm --from-snapshots diary.txt", "remove a file, and also remove it from all snapshots"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("keys", nargs="+", metavar="KEY", help="files to remove; with -r prefixes")
+    parser.add_argument("keys", nargs="+", metavar="STORED_PATH", help="files to remove; with -r, prefixes")
     parser.add_argument("--recursive", "-r", action="store_true", help="remove everything under a prefix")
     parser.add_argument(
-        "--from-snapshots", action="store_true", help="remove them from snapshots, too, which get new ids"
+        "--from-snapshots",
+        action="store_true",
+        help="also remove the files from snapshots, which changes the snapshots' ids",
     )
-    parser.add_argument("--hidden", action="store_true", help="with -r: only the files that programs have deleted")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be removed, and remove nothing")
+    parser.add_argument("--hidden", action="store_true", help="with -r: remove only files that programs have deleted")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be removed, without removing anything")
     add_keys(parser)
 
 

@@ -17,21 +17,22 @@ from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "The network's secret hides it from strangers; it is in every invite, contact card and recovery kit. Change it "
-    "when a computer or a card was stolen. Members' computers take the new one by themselves, now or when they are "
-    "next on. Older kits and unused invites still work.\n\n"
-    "Computers with an old version of capsa cannot take it, and still use the old one. Once they are updated, "
-    "--finish ends that. It names those that are left, and asks first, unless --yes is given."
+    "The network secret hides the network from strangers. It is part of every invite, contact card and recovery kit. "
+    "Change it if a computer or a contact card was stolen. Members' computers adopt the new secret automatically, now "
+    "or when they are next online. Existing recovery kits and unused invites still work.\n\n"
+    "Computers with an old version of capsa cannot adopt the new secret, and keep using the old one. After they are "
+    "upgraded, run the command with --finish to stop accepting old secrets. It lists the computers that still use "
+    "one, and asks for confirmation unless you give --yes."
 )
 EXAMPLES: Final = (
-    ("capsa rotate", "give the network a new secret"),
-    ("capsa rotate --finish", "let no computer in any more that knows only old secrets"),
+    ("capsa rotate", "change the network secret"),
+    ("capsa rotate --finish", "stop accepting computers that know only an old secret"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--finish", action="store_true", help="end the time of older secrets")
-    parser.add_argument("--yes", action="store_true", help="do not ask first")
+    parser.add_argument("--finish", action="store_true", help="stop accepting old secrets")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 

@@ -19,27 +19,35 @@ from capsa.faces.service.homes import check_may_change, installed_service, servi
 from capsa.faces.service.managers import manager_of
 
 EXPLANATION: Final = (
-    "install starts the node now and with the computer, also after it failed. On Linux it is a service of systemd, on "
-    "macOS of launchd. It belongs to you, and needs no root; with --system it belongs to the computer, and runs as the "
-    "owner of the home. Options of 'capsa up' can follow after --; others are as capsa.toml says. A node that runs "
-    "already is ended first. Install again to change options, or after capsa or the home was moved.\n\n"
-    "status shows whether the service runs. remove ends it and removes it; the home stays."
+    "'service install' runs the node as a daemon: the node starts now, starts with the computer, and restarts after a "
+    "failure. It uses systemd on Linux and launchd on macOS. By default it installs a user service, which does not "
+    "need root. With --system it installs a system service, which runs as the owner of the data directory. Options of "
+    "'capsa up' can follow after --; all other settings come from capsa.toml. A node that is already running is "
+    "stopped first. Install the service again to change its options, or after you have moved capsa or the data "
+    "directory.\n\n"
+    "'service status' shows whether the service is running. 'service remove' stops and uninstalls the service, and "
+    "keeps the data directory."
 )
 EXAMPLES: Final = (
-    ("capsa service install", "keep this home's node running"),
-    ("capsa service install -- --capacity 200GB", "the same, with options of 'capsa up'"),
-    ("capsa service install --print", "only show the file for systemd or launchd"),
-    ("capsa --home /srv/capsa service install --system", "as root: keep it running whether or not you are logged in"),
-    ("capsa service status", "see whether it runs, and since when"),
+    ("capsa service install", "keep the node running in the background"),
+    ("capsa service install -- --capacity 200GB", "install the service with options of 'capsa up'"),
+    ("capsa service install --print", "only print the systemd unit or launchd file"),
+    (
+        "capsa --home /srv/capsa service install --system",
+        "as root: keep the node running even when you are not logged in",
+    ),
+    ("capsa service status", "show whether the service is running, and since when"),
     ("capsa service remove", "stop the service and uninstall it"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("action", choices=("install", "status", "remove"), help="what to do")
+    parser.add_argument("action", choices=("install", "status", "remove"), help="what to do with the service")
     parser.add_argument("options", nargs="*", metavar="OPTION", help="after --: options of 'capsa up'")
-    parser.add_argument("--system", action="store_true", help="a service of the computer rather than yours; needs root")
-    parser.add_argument("--print", action="store_true", help="install nothing, show the file that would be written")
+    parser.add_argument(
+        "--system", action="store_true", help="use a system service instead of a user service; needs root"
+    )
+    parser.add_argument("--print", action="store_true", help="print the service file instead of installing it")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -13,16 +13,20 @@ from capsa.faces.cli.point_in_time import add_at, view_at
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "A cap is a text that lets any member of this network who has it read this version of this file, and nothing "
-    "else. It cannot be taken back. Send it in a way that others cannot read.\n\n"
-    "The cap of a folder shows it as it is now. A snapshot is made for that, named 'shared', and keeps these files "
-    "until you forget it. 'capsa publish' lets all members read a folder and its later versions."
+    "A cap (read capability) is a share token. Any member of this network who has the cap can read this version of "
+    "this file, and nothing else. A cap cannot be revoked, so send it over a private channel.\n\n"
+    "The cap of a folder gives access to the folder as it is now. For this, capsa creates a snapshot named 'shared', "
+    "which keeps the files until you forget it. To let all members read a folder including its later changes, use "
+    "'capsa publish'."
 )
 EXAMPLES: Final = (
-    ("capsa share photos/sea.jpg > cap.txt", "write the cap of a file to a file"),
-    ("capsa share photos/2024 > cap.txt", "the same for a folder: others read it with 'capsa get -r --cap-file'"),
-    ("capsa share report.txt --at 2026-12-15", "print the cap of the version of that day"),
-    ("capsa share sea.jpg | ssh ben capsa get - -o sea.jpg", "send it straight to where it is used"),
+    ("capsa share photos/sea.jpg > cap.txt", "save the cap of a file in cap.txt"),
+    ("capsa share photos/2024 > cap.txt", "share a folder; others fetch it with 'capsa get -r --cap-file'"),
+    ("capsa share report.txt --at 2026-12-15", "print the cap of the version that was current on that day"),
+    (
+        "capsa share sea.jpg | ssh ben capsa get - -o sea.jpg",
+        "send the cap directly to the computer that fetches the file",
+    ),
 )
 
 

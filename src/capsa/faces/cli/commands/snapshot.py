@@ -15,18 +15,18 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "It shows the current version of each file, and these stay stored until it is forgotten ('capsa forget'), even if "
-    "they are removed. No data is sent twice."
+    "A snapshot records the current version of each stored file. These versions are kept until you forget the "
+    "snapshot with 'capsa forget', even if you remove the files. A snapshot does not duplicate any file data."
 )
 EXAMPLES: Final = (
-    ("capsa snapshot", "keep everything as it is now"),
-    ("capsa snapshot photos --name 'before the trip'", "keep a folder, and give that a name"),
+    ("capsa snapshot", "create a snapshot of all stored files"),
+    ("capsa snapshot photos --name 'before the trip'", "create a named snapshot of one folder"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a folder (default: everything)")
-    parser.add_argument("--name", metavar="N", default="", help="a name, by which it can be found")
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a stored folder (default: everything)")
+    parser.add_argument("--name", metavar="NAME", default="", help="a name for the snapshot")
     add_keys(parser)
 
 

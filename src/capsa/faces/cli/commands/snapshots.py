@@ -21,20 +21,21 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN
 
 EXPLANATION: Final = (
-    "Other commands find one by its id, its time or its name: --at WHEN. In an incomplete one, some files had too few "
-    "copies when it was made. The backup that made a partial one could not read everything. One that is called "
-    "'before a large change' is pinned: no rule forgets it until you run 'capsa acknowledge'. A damaged one "
-    "cannot be restored whole: 'capsa verify' names its lost files."
+    "Other commands select a snapshot by its id, time or name with --at WHEN.\n\n"
+    "A snapshot is 'incomplete' if some of its files had too few copies when it was created, and 'partial' if the "
+    "backup could not read every file. A snapshot named 'before a large change' is pinned: no keep rule forgets it "
+    "until you run 'capsa acknowledge'. A 'damaged' snapshot cannot be restored completely, and 'capsa verify' lists "
+    "its lost files."
 )
 EXAMPLES: Final = (
-    ("capsa snapshots", "list all snapshots, the oldest first"),
-    ("capsa snapshots photos", "list those that show a folder"),
+    ("capsa snapshots", "list all snapshots, oldest first"),
+    ("capsa snapshots photos", "list the snapshots that contain a folder"),
     ("capsa --json snapshots | jq -r .time", "print only the times, for a script"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="only those that show this folder")
+    parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="list only snapshots of this folder")
     add_keys(parser)
 
 

@@ -34,8 +34,8 @@ _FIELDS: Final = (
 )
 
 EXAMPLES: Final = (
-    ("capsa status", "show whether all is well, and why not"),
-    ("capsa --json status | jq -r .health", "ok, degraded or alone: for a monitoring script"),
+    ("capsa status", "show the health status, and the reason for each problem"),
+    ("capsa --json status | jq -r .health", "print ok, degraded or alone, for a monitoring script"),
 )
 
 

@@ -12,12 +12,15 @@ from capsa.faces.cli.start import tell_of_silence
 from capsa.faces.service.homes import installed_service
 
 EXPLANATION: Final = (
-    "The node finishes what it is writing, for five seconds at most. The command returns when the home is "
-    "free. A 'put' or 'get' that is interrupted by this continues when it is run again."
+    "The node gets up to five seconds to finish its current writes. The command returns when the data directory is no "
+    "longer in use. If this interrupts a 'capsa put' or 'capsa get', run that command again to continue."
 )
 EXAMPLES: Final = (
-    ("capsa stop", "end the node of this home, wherever it was started"),
-    ("capsa --home /mnt/disk/capsa stop", "end that of another home, for example before its disk is unplugged"),
+    ("capsa stop", "stop the node, however it was started"),
+    (
+        "capsa --home /mnt/disk/capsa stop",
+        "stop the node of another data directory, for example before you unplug its disk",
+    ),
 )
 
 

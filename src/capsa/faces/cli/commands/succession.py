@@ -16,25 +16,26 @@ from capsa.faces.cli.output import Json, Screen, safe_line, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "The founder leads the network: only they can revoke any member, and invite where that is reserved. Name a member "
-    "who may take over when you are gone, or when somebody has stolen your recovery words.\n\n"
-    "The follower can take over at any time, without asking you. Nodes of more than half of the witnesses, other "
-    "members, have to confirm it, which they do by themselves."
+    "The founder is the network's leader. Only the leader can revoke any member, or invite people if inviting is "
+    "restricted. Use this command to name a member who may take over as leader if you are no longer available, or if "
+    "somebody steals your recovery words.\n\n"
+    "The named member can take over at any time, without your consent. Other members act as witnesses: the nodes of "
+    "more than half of them must confirm the takeover, which they do automatically."
 )
 EXAMPLES: Final = (
-    ("capsa succession", "see who leads the network, and who follows"),
-    ("capsa succession Ben", "let Ben take over when you are gone"),
-    ("capsa succession --withdraw", "take that back"),
-    ("capsa succession --take-over", "as Ben: lead the network from now on"),
+    ("capsa succession", "show who leads the network, and who may take over"),
+    ("capsa succession Ben", "allow Ben to take over as leader"),
+    ("capsa succession --withdraw", "withdraw that permission"),
+    ("capsa succession --take-over", "as Ben: become the network's leader"),
 )
 _WIDTH: Final = 79
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("name", nargs="?", metavar="MEMBER", help="who may take over from you: a name or id")
-    parser.add_argument("--withdraw", action="store_true", help="nobody may take over from you")
-    parser.add_argument("--take-over", action="store_true", help="lead the network from now on")
-    parser.add_argument("--yes", "-y", action="store_true", help="do not ask before taking over")
+    parser.add_argument("name", nargs="?", metavar="MEMBER", help="the name or id of the member who may take over")
+    parser.add_argument("--withdraw", action="store_true", help="withdraw the permission to take over")
+    parser.add_argument("--take-over", action="store_true", help="become the network's leader")
+    parser.add_argument("--yes", "-y", action="store_true", help="take over without asking for confirmation")
     add_keys(parser)
 
 

@@ -20,17 +20,20 @@ from capsa.faces.cli.support.contents import gather
 from capsa.faces.cli.support.secrets import has_secret, secrets_of
 
 EXPLANATION: Final = (
-    "It has versions, settings, the node's health, what 'capsa doctor' finds, and the end of the log file. Names of "
-    "people, computers and places are replaced. There are no keys, recovery words, caps or names of files."
+    "The bundle contains version numbers, settings, the node's health status, the findings of 'capsa doctor', and the "
+    "end of the log file. Names of people, computers and places are replaced with placeholders. The bundle contains "
+    "no keys, recovery words, caps or file names."
 )
 EXAMPLES: Final = (
     ("capsa support-bundle", "write capsa-support-DATE.zip into this folder"),
-    ("capsa support-bundle -o /tmp/capsa.zip", "write it elsewhere"),
+    ("capsa support-bundle -o /tmp/capsa.zip", "write the bundle to another file"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("-o", "--output", type=expanded, metavar="FILE", help="the file to write, which must be new")
+    parser.add_argument(
+        "-o", "--output", type=expanded, metavar="FILE", help="the file to write, which must not exist yet"
+    )
 
 
 async def main(options: Namespace, screen: Screen) -> None:

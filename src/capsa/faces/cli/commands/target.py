@@ -24,23 +24,26 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, service_of, show_added, show_updates
 
 EXPLANATION: Final = (
-    "A target is a folder or a bucket with a complete, encrypted copy of this computer's files and snapshots. It needs "
-    "no node, and the 24 recovery words alone bring everything back from it: see 'capsa recover --from'. Every backup "
-    "updates the targets that are present, and a running node catches up when a disk is plugged in. A disk is "
-    "recognised wherever it is mounted, and several can take turns.\n\n"
-    "add creates a target in a folder that exists, or uses the one that is there, and fills it. sync updates targets "
-    "now; it exits with status 1 if one fails, if one that you name is absent, or if none is present. remove deletes "
-    "nothing from the target.\n\n"
-    "import is for a friend: their running node takes the copies that it should hold from your disk, so that a large "
-    "first backup need not cross the network. That takes none of your keys."
+    "A target is a folder or an S3 bucket that holds a complete, encrypted copy of this computer's files and "
+    "snapshots. A target needs no node, and the 24 recovery words are enough to recover everything from it (see "
+    "'capsa recover --from'). Every backup updates the connected targets, and a running node updates a disk when it "
+    "is plugged in. A disk is recognised wherever it is mounted, and you can rotate several disks.\n\n"
+    "'target add' creates a target in an existing folder, or uses the target that is already there, and copies your "
+    "data to it.\n\n"
+    "'target sync' updates targets now. It exits with status 1 if an update fails, if a target that you name is not "
+    "connected, or if no target is connected.\n\n"
+    "'target remove' stops using a target, and deletes nothing from it.\n\n"
+    "'target import' is run on a friend's computer. The friend's running node reads the copies that it should hold "
+    "from your disk, so that a large first backup does not have to cross the network. The import needs none of your "
+    "keys."
 )
 EXAMPLES: Final = (
-    ("capsa target add /media/usb --name USB-1", "copy all your files to a disk, now and with each backup"),
-    ("capsa target add s3://backups/ann --region eu-west-1 --credentials key", "or to a bucket"),
-    ("capsa target list", "see what each target has"),
-    ("capsa target sync --check", "read everything on them, and repair what is damaged"),
+    ("capsa target add /media/usb --name USB-1", "copy all your files to a disk, now and after each backup"),
+    ("capsa target add s3://backups/ann --region eu-west-1 --credentials key", "use an S3 bucket as a target"),
+    ("capsa target list", "show whether each target is up to date"),
+    ("capsa target sync --check", "verify all data on the targets, and repair damage"),
     ("capsa target remove USB-1", "stop updating a target; its data stays on it"),
-    ("capsa target import /media/usb", "at a friend's computer: take your copies from the disk"),
+    ("capsa target import /media/usb", "on a friend's computer: import your copies from the disk"),
 )
 
 
@@ -49,37 +52,43 @@ def add_options(parser: ArgumentParser) -> None:
         dest="action", metavar="ACTION", required=True, help="add, list, sync, remove or import"
     )
     for name, summary, arguments in (
-        ("add", "use a folder or a bucket as a target, and fill it", _add_add),
-        ("list", "list the targets, and what each one lacks", lambda _: None),
-        ("sync", "update the targets that are present", _add_sync),
+        ("add", "add a folder or an S3 bucket as a target, and copy your data to it", _add_add),
+        ("list", "list the targets, and whether each is up to date", lambda _: None),
+        ("sync", "update the connected targets", _add_sync),
         ("remove", "stop using a target", _add_remove),
-        ("import", "take another member's copies from their target", _add_place),
+        ("import", "import another member's copies from their target", _add_place),
     ):
-        action = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.", allow_abbrev=False)
+        action = actions.add_parser(
+            name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", allow_abbrev=False
+        )
         arguments(action)
         add_common(action, home=SUPPRESS, json=SUPPRESS, quiet=SUPPRESS)
 
 
 def _add_place(parser: ArgumentParser) -> None:
-    parser.add_argument("place", metavar="FOLDER|s3://BUCKET/PREFIX", help="where the target is")
+    parser.add_argument("place", metavar="FOLDER|s3://BUCKET/PREFIX", help="the location of the target")
     add_service(parser)
 
 
 def _add_add(parser: ArgumentParser) -> None:
     _add_place(parser)
-    parser.add_argument("--name", default="", metavar="N", help="what to call it (default: the name of its folder)")
-    parser.add_argument("--bin-days", metavar="N", help="for how long a new target keeps removed files (default: 30)")
+    parser.add_argument(
+        "--name", default="", metavar="NAME", help="a name for the target (default: the name of its folder)"
+    )
+    parser.add_argument("--bin-days", metavar="N", help="days for which a new target keeps removed files (default: 30)")
     add_keys(parser)
 
 
 def _add_sync(parser: ArgumentParser) -> None:
     parser.add_argument("names", nargs="*", metavar="NAME", help="the targets to update (default: all)")
-    parser.add_argument("--check", action="store_true", help="read everything on them, and repair what is damaged")
+    parser.add_argument("--check", action="store_true", help="verify all data on the targets, and repair damage")
 
 
 def _add_remove(parser: ArgumentParser) -> None:
-    parser.add_argument("name", metavar="NAME", help="the name or the id of the target")
-    parser.add_argument("--force", action="store_true", help="also if data that is only there cannot be fetched")
+    parser.add_argument("name", metavar="NAME", help="the name or id of the target")
+    parser.add_argument(
+        "--force", action="store_true", help="remove the target even if data that only it holds cannot be fetched"
+    )
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:

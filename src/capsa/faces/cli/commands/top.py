@@ -29,8 +29,8 @@ from capsa.faces.cli.output import OutputClosedError, Screen, is_terminal
 from capsa.faces.cli.start import tell_of_silence
 
 EXAMPLES: Final = (
-    ("capsa top", "until you press q or Ctrl-C"),
-    ("capsa --json top --count 3 --interval 10s", "three reports as JSON lines, ten seconds apart"),
+    ("capsa top", "show the live view until you press q or Ctrl-C"),
+    ("capsa --json top --count 3 --interval 10s", "print three reports as JSON lines, ten seconds apart"),
 )
 _QUIT: Final = b"qQ\x03\x1b"
 """Keys that end it: q, Ctrl-C, Escape."""
@@ -43,7 +43,7 @@ _KEYS_MAX: Final = 64
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--interval", default="1s", metavar="TIME", help="time between updates (default 1s)")
-    parser.add_argument("--count", metavar="N", help="end after this many updates (default: when you press q)")
+    parser.add_argument("--count", metavar="N", help="exit after this many updates (default: when you press q)")
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -18,29 +18,37 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Commands need no passphrase during that time. The running node keeps the keys in memory only, until the time "
-    f"is up, 'capsa lock', or its end.\n\n"
-    "With --keychain they are also stored in the keychain of your desktop (Secret Service, or the Keychain of macOS), "
-    "until 'capsa lock --keychain'. The node takes them from there to store the folders that capsa.toml names; "
-    "commands still ask for the passphrase.\n\n"
-    "Without a desktop, --unattended lets the node read the file of --passphrase-file when it needs it, until 'capsa "
-    f"lock --unattended'. {MEANING} So keep it on an encrypted or removable disk, or give the node's service the "
-    f"systemd credential {CREDENTIAL} instead.\n\n{PASSPHRASE}"
+    "While your keys are unlocked, commands do not ask for the passphrase. The running node keeps the keys in memory "
+    "only, until the time is up, you run 'capsa lock', or the node stops.\n\n"
+    "With --keychain, the keys are also stored in your desktop's keychain (Secret Service, or the macOS Keychain) "
+    "until you run 'capsa lock --keychain'. The node reads them from there to run scheduled backups. Commands still "
+    "ask for the passphrase.\n\n"
+    "On a computer without a desktop, --unattended lets the node read the file given with --passphrase-file whenever "
+    f"it needs the keys, until you run 'capsa lock --unattended'. {MEANING} Keep the file on an encrypted or removable "
+    f"disk, or give the node's service the systemd credential {CREDENTIAL} instead.\n\n"
+    f"{PASSPHRASE}"
 )
 EXAMPLES: Final = (
-    ("capsa unlock", "keep the keys open for eight hours"),
-    ("capsa unlock --keychain", "let the node store folders whenever you are logged in"),
-    ("capsa unlock --unattended --passphrase-file /media/key/pass", "let the node store folders at any time"),
-    ("capsa unlock --for 30m --passphrase-file pass.txt", "for half an hour, with the passphrase in a file"),
+    ("capsa unlock", "unlock the keys for eight hours"),
+    ("capsa unlock --keychain", "let the node run scheduled backups whenever you are logged in"),
+    ("capsa unlock --unattended --passphrase-file /media/key/pass", "let the node run scheduled backups at any time"),
+    (
+        "capsa unlock --for 30m --passphrase-file pass.txt",
+        "unlock the keys for half an hour, with the passphrase from a file",
+    ),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--for", dest="time", default="8h", metavar="TIME", help="how long (default 8h)")
     parser.add_argument(
-        "--keychain", action="store_true", help="also store the keys in this computer's keychain, for folders to keep"
+        "--for", dest="time", default="8h", metavar="TIME", help="how long to keep the keys unlocked (default 8h)"
     )
-    parser.add_argument("--unattended", action="store_true", help="let the node use --passphrase-file for backups")
+    parser.add_argument(
+        "--keychain", action="store_true", help="also store the keys in this computer's keychain, for scheduled backups"
+    )
+    parser.add_argument(
+        "--unattended", action="store_true", help="let the node read the passphrase file for scheduled backups"
+    )
     add_keys(parser)
 
 

@@ -11,12 +11,12 @@ from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "The files stay stored. Members keep what they have fetched, and somebody who noted how to read a file still can, "
-    "for as long as you store this version of it."
+    "The files stay stored. Members keep the files that they have already fetched. A member who saved the cap of a "
+    "file can still read that version for as long as you store it."
 )
 EXAMPLES: Final = (
-    ("capsa unpublish films", "let others read @YOU/films no longer"),
-    ("capsa --json unpublish films", "the same in a script"),
+    ("capsa unpublish films", "stop publishing @YOU/films"),
+    ("capsa --json unpublish films", "stop publishing and print the result as JSON"),
 )
 
 

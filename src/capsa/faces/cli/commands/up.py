@@ -34,22 +34,28 @@ from capsa.faces.http.server import http_server
 _MAP_PORT: Final = "--map-port"
 
 EXPLANATION: Final = (
-    "It runs until Ctrl-C, 'capsa stop', SIGTERM, or the end of its terminal; with nohup(1) it keeps running then. "
-    "Options are remembered in the file capsa.toml in the home. With --capacity 0 it stores nothing for others.\n\n"
-    "Two nodes that accept no connections reach each other through a member that does: it passes on what it cannot "
-    "read.\n\n"
-    "The first --map-port on allows the router that this computer is behind. To allow another, start once with off.\n\n"
-    "--store is for a node that stores nothing yet, and needs --capacity. Without --store-credentials, the key comes "
-    "from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
+    "The node is the process that stores other members' data, repairs copies and runs scheduled backups. It runs "
+    "until you press Ctrl-C, run 'capsa stop', send SIGTERM or close its terminal; with nohup(1) it survives the "
+    "terminal. To run it as a daemon, use 'capsa service install'. Options are saved in the file capsa.toml in the "
+    "data directory. With --capacity 0, the node stores nothing for other members.\n\n"
+    "If two nodes both cannot accept connections, a third member that can relays their traffic. The relay cannot read "
+    "the traffic.\n\n"
+    "--map-port on applies only to the router that this computer is behind when you first turn it on. To use it with "
+    "another router, start the node once with --map-port off, and then with on again.\n\n"
+    "--store works only for a node that has not stored anything yet, and it needs --capacity. Without "
+    "--store-credentials, the access key is read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
 )
 EXAMPLES: Final = (
-    ("capsa up", "listen on port 4747, and use up to half of the free space for others"),
-    ("capsa up --capacity 200GB --zone attic", "use at most 200 GB, and name the place of this computer"),
-    ("capsa up --store s3://pool/attic --capacity 2TB", "keep what this node stores in a bucket"),
-    ("capsa up --map-port on", "at home: have the router let other members connect"),
-    ("capsa up --listen none --peer tcp://192.0.2.7:4747", "behind a router: only connect to others"),
-    ("capsa up --s3 127.0.0.1:4750", "let programs store files here by S3, with keys of 'capsa access'"),
-    ("capsa up --dav https://0.0.0.0:4751", "be a drive for file managers and phones, with the same keys"),
+    ("capsa up", "listen on port 4747, and offer up to half of the free space to other members"),
+    ("capsa up --capacity 200GB --zone attic", "offer at most 200 GB, and name the location of this computer"),
+    ("capsa up --store s3://pool/attic --capacity 2TB", "store this node's data in an S3 bucket"),
+    ("capsa up --map-port on", "ask your router to forward the port, so that other members can connect"),
+    (
+        "capsa up --listen none --peer tcp://192.0.2.7:4747",
+        "make only outgoing connections, for example behind a firewall",
+    ),
+    ("capsa up --s3 127.0.0.1:4750", "serve the S3 API to programs that have an access key (see 'capsa access')"),
+    ("capsa up --dav https://0.0.0.0:4751", "serve WebDAV to file managers and phones that have an access key"),
 )
 
 
@@ -58,42 +64,46 @@ def add_options(parser: ArgumentParser) -> None:
         "--listen", action="append", metavar="URL", help="address to listen on, or none (default tcp://0.0.0.0:4747)"
     )
     parser.add_argument("--peer", action="append", metavar="URL", help="a member's address to connect to first")
-    parser.add_argument("--advertise", action="append", metavar="URL", help="address that others connect to, or none")
-    parser.add_argument("--capacity", metavar="SIZE", help="space for others' files (default: half of the free space)")
-    parser.add_argument("--store", metavar="s3://BUCKET/PREFIX", help="store in a bucket, not on this disk")
-    parser.add_argument("--store-endpoint", metavar="URL", help="address of the bucket's service (default: Amazon)")
-    parser.add_argument("--store-region", metavar="NAME", help="region of the bucket, if the service asks for it")
+    parser.add_argument(
+        "--advertise", action="append", metavar="URL", help="address that other nodes should connect to, or none"
+    )
+    parser.add_argument(
+        "--capacity", metavar="SIZE", help="disk space for other members' files (default: half of the free space)"
+    )
+    parser.add_argument(
+        "--store", metavar="s3://BUCKET/PREFIX", help="store data in an S3 bucket instead of on this disk"
+    )
+    parser.add_argument("--store-endpoint", metavar="URL", help="URL of the S3 service (default: Amazon)")
+    parser.add_argument("--store-region", metavar="NAME", help="region of the bucket, if the service needs one")
     parser.add_argument("--store-credentials", metavar="FILE", help="file with the bucket's access key, or none")
     parser.add_argument(
-        "--owner-limit", metavar="SIZE|25%", help="most space for one owner's files (default: a fair share)"
+        "--owner-limit", metavar="SIZE|25%", help="quota for each owner's files (default: a fair share)"
     )
     parser.add_argument(
-        "--limit-upload", metavar="RATE", help="most data a second to send to other nodes (2MB, 10Mbit)"
-    )
-    parser.add_argument("--limit-download", metavar="RATE", help="most data a second to receive from them; 0: no limit")
-    parser.add_argument(
-        "--lan", choices=("on", "off"), help="find members in the local network without an address (default: off)"
+        "--limit-upload", metavar="RATE", help="upload bandwidth limit per second, such as 2MB or 10Mbit"
     )
     parser.add_argument(
-        _MAP_PORT, choices=("on", "off"), help="have this router, and no other, forward the port (default: off)"
+        "--limit-download", metavar="RATE", help="download bandwidth limit per second; 0 means no limit"
     )
-    parser.add_argument("--zone", metavar="Z", help="a place that may fail as a whole, such as a house")
+    parser.add_argument("--lan", choices=("on", "off"), help="discover members on the local network (default: off)")
     parser.add_argument(
-        "--relay", metavar="N", help="connections to pass on between members that cannot reach each other (default: 32)"
+        _MAP_PORT, choices=("on", "off"), help="ask the current router to forward the port (default: off)"
+    )
+    parser.add_argument("--zone", metavar="ZONE", help="the failure domain of this computer, such as its building")
+    parser.add_argument(
+        "--relay",
+        metavar="N",
+        help="how many connections to relay for members that cannot reach each other (default: 32)",
     )
     parser.add_argument(
-        "--http", metavar="ADDR|off", help="where browsers and programs find the node (default: 127.0.0.1:4748)"
+        "--http", metavar="ADDR|off", help="address of the web UI and the HTTP API (default: 127.0.0.1:4748)"
     )
+    parser.add_argument("--s3", metavar="ADDR|off", help="address of the S3 API, such as 127.0.0.1:4750 (default: off)")
     parser.add_argument(
-        "--s3", metavar="ADDR|off", help="where programs that speak S3 find it, such as 127.0.0.1:4750 (default: off)"
+        "--dav", metavar="ADDR|off", help="address of the WebDAV server, such as 127.0.0.1:4751 (default: off)"
     )
-    parser.add_argument(
-        "--dav", metavar="ADDR|off", help="where it is a drive by WebDAV, such as 127.0.0.1:4751 (default: off)"
-    )
-    parser.add_argument("--log", choices=LOG_FORMATS, help="write the log as text, or as one JSON document a line")
-    parser.add_argument(
-        "--log-file", metavar="PATH", help="write a log to this file, too, or none; begin anew at 10 MB"
-    )
+    parser.add_argument("--log", choices=LOG_FORMATS, help="write the log as text, or as one JSON document per line")
+    parser.add_argument("--log-file", metavar="PATH", help="also log to this file, which is rotated at 10 MB; or none")
 
 
 def main(options: Namespace, screen: Screen) -> None:

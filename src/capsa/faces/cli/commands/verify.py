@@ -24,23 +24,23 @@ from capsa.faces.cli.targets import show_checks, without_empty
 from capsa.faces.cli.versions import show_absent_holders, show_copies, show_unreadable
 
 EXPLANATION: Final = (
-    "Asks the members now for proof that they have each block of all versions and snapshots. Copies on nodes "
-    "that are offline count. "
-    "With --deep, this computer and the others read every byte, which can take hours; nothing is sent.\n\n"
-    "Targets that are plugged in are checked and updated, too; --deep reads all of them. While the network has no "
-    "other node, a target that has everything is enough.\n\n"
-    "Exit code 0: all copies exist. 4: some are missing; your node makes them, and 'capsa repair' at once. 5: no node "
-    "has some of the blocks."
+    "The command asks the other nodes to prove that they hold every block of all versions and snapshots. Copies on "
+    "offline nodes are counted as existing. With --deep, this computer and the other nodes read every byte from their "
+    "disks, which can take hours. No file data is transferred.\n\n"
+    "Connected targets are also checked and updated, and --deep reads them completely. As long as the network has no "
+    "other node, an up-to-date target is enough.\n\n"
+    "The exit status is 0 if all copies exist, and 4 if some are missing. Your node makes missing copies "
+    "automatically, and 'capsa repair' makes them now. The exit status is 5 if no node has some of the blocks."
 )
 EXAMPLES: Final = (
     ("capsa verify", "check all files"),
-    ("capsa verify photos", "check a folder, a file, or all keys that begin so"),
-    ("capsa verify --deep letters", "find damaged copies, too"),
+    ("capsa verify photos", "check one file, one folder, or all paths with this prefix"),
+    ("capsa verify --deep letters", "also detect damaged copies"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("key", nargs="?", default="", metavar="KEY", help="a file or folder (default: everything)")
+    parser.add_argument("key", nargs="?", default="", metavar="STORED_PATH", help="a file or folder (default: all)")
     parser.add_argument("--deep", action="store_true", help="read every byte of every copy")
     add_keys(parser)
 

@@ -17,17 +17,20 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import show_offline, show_unreadable
 
 EXPLANATION: Final = (
-    "Exit code 0: all copies exist. Exit code 4: some were missing when the time was up. Without a running node, "
-    "the command makes the copies itself. While the network has no other node, a target on another disk is enough."
+    "The exit status is 0 when all copies exist, and 4 if some are still missing at the timeout. If no node is "
+    "running, the command makes the copies itself. As long as the network has no other node, a target on another disk "
+    "is enough."
 )
 EXAMPLES: Final = (
-    ("capsa wait", "wait until all files that this computer stored or inherited have their copies"),
-    ("capsa wait backups/shop.sql --timeout 1h", "wait for one file, for an hour at most"),
+    ("capsa wait", "wait until all files that this computer is responsible for have all their copies"),
+    ("capsa wait backups/shop.sql --timeout 1h", "wait for one file, for at most an hour"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("keys", nargs="*", metavar="KEY", help="files to wait for (default: all that lack copies)")
+    parser.add_argument(
+        "keys", nargs="*", metavar="STORED_PATH", help="files to wait for (default: all that are missing copies)"
+    )
     parser.add_argument("--timeout", metavar="TIME", help="give up after this long (default: never)")
     add_keys(parser)
 

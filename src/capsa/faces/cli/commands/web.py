@@ -37,25 +37,26 @@ from capsa.faces.http.tls import trust_own
 _USUAL_TIME: Final = "1h"
 
 EXPLANATION: Final = (
-    "It prints a link that works once, within ten minutes, and opens it. Where no node runs, it runs the node as "
-    "'capsa up' does, until Ctrl-C. Where there is no home yet, the page makes one, or joins a network by an "
-    "invite.\n\n"
-    "With --lan, it lets a phone in the same network in, by a code to scan, until the time is up or Ctrl-C.\n\n"
-    "With --token, it prints the secret that programs send as 'Authorization: Bearer …', and nothing else."
+    "The command prints a sign-in link and opens it in your browser. The link works once, within ten minutes. If no "
+    "node is running, the command runs the node as 'capsa up' does, until you press Ctrl-C. If capsa is not set up "
+    "yet, the web UI lets you create a network or join one with an invite.\n\n"
+    "With --lan, the command shows a QR code that signs in a phone on the same local network. The phone has access "
+    "until the time is up or you press Ctrl-C.\n\n"
+    "With --token, the command prints only the API token, which programs send as 'Authorization: Bearer …'."
 )
 EXAMPLES: Final = (
-    ("capsa web", "open the page of this home, or begin with a new one"),
-    ("capsa web --no-open", "only print the link"),
-    ("capsa web --lan --for 20m", "let a phone in the same network in, for twenty minutes"),
-    ("capsa web --token > token", "keep the token in a file, for programs"),
+    ("capsa web", "open the web UI, or set up capsa in the browser"),
+    ("capsa web --no-open", "only print the sign-in link"),
+    ("capsa web --lan --for 20m", "give a phone on the local network access for twenty minutes"),
+    ("capsa web --token > token", "save the API token in a file"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--token", action="store_true", help="print the token for programs, and nothing else")
-    parser.add_argument("--no-open", action="store_true", help="print the link, and open no browser")
-    parser.add_argument("--lan", action="store_true", help="let a phone in the local network in")
-    parser.add_argument("--for", dest="time", metavar="TIME", help="with --lan: for how long (default 1h)")
+    parser.add_argument("--token", action="store_true", help="print only the token for the HTTP API")
+    parser.add_argument("--no-open", action="store_true", help="print the sign-in link without opening a browser")
+    parser.add_argument("--lan", action="store_true", help="give a phone on the local network access")
+    parser.add_argument("--for", dest="time", metavar="TIME", help="with --lan: how long access lasts (default 1h)")
 
 
 def main(options: Namespace, screen: Screen) -> None:

@@ -21,19 +21,22 @@ from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Answers for the files of all your computers, with older versions and snapshots. Also looks, for some seconds, for "
-    "the last copies of other members' files. Exit code 0: nothing of yours would be lost. "
-    "Exit code 4: some would be, or it is unknown, as other nodes do not answer."
+    "The answer covers the files of all your computers, including older versions and snapshots. The command also "
+    "spends a few seconds looking for last copies of other members' files. The exit status is 0 if none of your files "
+    "would be lost. It is 4 if some would be lost, or if the answer is unknown because other nodes do not respond."
 )
 EXAMPLES: Final = (
-    ("capsa what-if attic", "see what is left if the house of that zone burns"),
-    ("capsa what-if Ben Cleo", "see whether two members can leave at once"),
+    ("capsa what-if attic", "show what would be lost if all computers in the zone 'attic' failed"),
+    ("capsa what-if Ben Cleo", "show whether two members can leave at the same time"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "names", nargs="+", metavar="NODE|OWNER|ZONE", help="names or ids, as 'capsa peers' shows them; also this node"
+        "names",
+        nargs="+",
+        metavar="NODE|OWNER|ZONE",
+        help="names or ids, as 'capsa peers' shows them; this node is allowed too",
     )
     add_keys(parser)
 

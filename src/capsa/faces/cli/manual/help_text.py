@@ -35,8 +35,13 @@ class HelpFormatter(argparse.RawDescriptionHelpFormatter):
     def __init__(self, prog: str, **more: Any) -> None:
         super().__init__(prog, **{**more, "max_help_position": 28, "width": _width()})
 
+    def _format_usage(self, *args: Any, **more: Any) -> str:
+        """Indent less where an option would otherwise not fit into a narrow terminal."""
+        lines = super()._format_usage(*args, **more).split("\n")
+        return "\n".join(line.lstrip().rjust(_width()) if len(line) > _width() else line for line in lines)
+
     def _format_args(self, action: argparse.Action, default_metavar: str) -> str:
-        """Write one or more as `KEY ...`: Python 3.13 breaks no line within `KEY [KEY ...]`."""
+        """Write one or more as `PATH ...`: Python 3.13 breaks no line within `PATH [PATH ...]`."""
         if action.nargs == argparse.ONE_OR_MORE:
             return f"{action.metavar or default_metavar} ..."
         return super()._format_args(action, default_metavar)
@@ -60,7 +65,7 @@ def overview() -> str:
     for purpose, commands in PURPOSES.items():
         lines += ["", f"{purpose}:", *(_hanging(f"  {name:{column}}", summary) for name, summary in commands.items())]
     codes = [_hanging(f"{code.value:5}  ", meaning) for code, meaning in MEANINGS.items()]
-    lines += ["", "exit codes:", *codes, "", _filled(_MORE)]
+    lines += ["", "exit status:", *codes, "", _filled(_MORE)]
     return "\n".join(lines) + "\n"
 
 

@@ -13,30 +13,31 @@ from capsa.faces.cli.manual.roff import bold, document, escape, heading, line, p
 from capsa.faces.cli.manual.syntax import Argument, arguments_of, common_options
 
 ENVIRONMENT: Final = (
-    ("CAPSA_HOME", "The home to use where --home is not given."),
-    ("CAPSA_PASSPHRASE", "The passphrase of the owner's keys; empty: they have none."),
-    ("CAPSA_LOG", "How much a node logs: debug, info, warning or error."),
-    ("CAPSA_DEBUG", "If set, a failed command shows where in capsa it failed."),
+    ("CAPSA_HOME", "The data directory to use if --home is not given."),
+    ("CAPSA_PASSPHRASE", "The passphrase of the owner's keys. An empty value means that they have no passphrase."),
+    ("CAPSA_LOG", "The node's log level: debug, info, warning or error."),
+    ("CAPSA_DEBUG", "If set, a failed command prints a traceback."),
     ("HTTPS_PROXY", "The proxy for wss:// and https:// addresses; NO_PROXY names hosts that need none."),
-    ("NO_COLOR", "If set, nothing is coloured."),
+    ("NO_COLOR", "If set, output is not coloured."),
 )
 FILES: Final = (
-    ("home.json", "Which network, owner and node the home belongs to."),
+    ("home.json", "The network, owner and node that the data directory belongs to."),
     ("keys/", "The owner's keys, encrypted with the passphrase; the device's key; the network's secret."),
-    ("capsa.toml", "Remembered options of 'capsa up'; you may edit it while no node runs."),
-    ("store/segments/", "The encrypted blocks of this home and of other members."),
-    ("state.db", "What cannot be rebuilt from the blocks."),
-    ("control.sock", "Where the running node serves the home's commands."),
-    (".capsaignore", "In a folder to be stored: files to leave out, one pattern a line."),
+    ("capsa.toml", "The saved options of 'capsa up'. You may edit this file while the node is stopped."),
+    ("store/segments/", "The encrypted blocks of your files and of other members' files."),
+    ("state.db", "The node's state that cannot be rebuilt from the blocks."),
+    ("control.sock", "The socket through which commands talk to the running node."),
+    (".capsaignore", "In a folder that you store: the files to exclude, one pattern per line as in .gitignore."),
 )
 _DESCRIPTION: Final = (
-    "capsa keeps your files on the computers of people you trust: encrypted so that no other member can read them, and "
-    "in several copies.",
-    "Begin with 'capsa init', or with 'capsa join' if a member invited you, and leave 'capsa up' running. Then 'capsa "
-    "put' stores files and 'capsa get' fetches them. When put succeeds, the files are on disk here and on other "
-    "members' computers.",
-    "Errors are printed on stderr: what happened, then what to do. With --json, stdout has one JSON document, or one a "
-    "line, and nothing else; sizes are in bytes, times in UTC as in RFC 3339.",
+    "capsa is a distributed, content-addressed file store. It keeps deduplicated copies of your files on the computers "
+    "of people you trust, on disks and in S3 buckets. Files are encrypted end to end, so no other member can read "
+    "them.",
+    "Begin with 'capsa init', or with 'capsa join' if a member has invited you, and keep the node running with 'capsa "
+    "service install' or 'capsa up'. 'capsa backup' makes an incremental backup of a folder, 'capsa status' shows "
+    "whether your backups are healthy, and 'capsa restore' restores files. 'capsa web' opens the web UI.",
+    "Errors are printed on stderr, and say what happened and what to do. With --json, stdout contains only JSON: one "
+    "document, or one document per line. Sizes are in bytes, and times are in UTC, formatted as in RFC 3339.",
 )
 
 
@@ -54,7 +55,7 @@ def page(name: str | None) -> str:
 def _whole() -> list[str]:
     lines = [
         heading("NAME"),
-        escape("capsa - keep files, encrypted, on each other's computers").replace(" - ", r" \- "),
+        escape("capsa - peer-to-peer, end-to-end encrypted backup and file store").replace(" - ", r" \- "),
     ]
     lines += [heading("SYNOPSIS"), rf"{bold('capsa')} [\fIOPTION\fR]... \fICOMMAND\fR [\fIARGUMENT\fR]..."]
     lines += [heading("DESCRIPTION"), *_running(_DESCRIPTION), heading("COMMANDS")]
@@ -65,7 +66,7 @@ def _whole() -> list[str]:
     lines += [heading("OPTIONS"), *_options(common_options())]
     lines += _exit_status()
     lines += _terms("ENVIRONMENT", ENVIRONMENT)
-    lines += [*_terms("FILES", FILES), *paragraph("All but the last lie in the home.")]
+    lines += [*_terms("FILES", FILES), *paragraph("All of these files except .capsaignore are in the data directory.")]
     return lines
 
 

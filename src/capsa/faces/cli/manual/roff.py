@@ -16,7 +16,7 @@ _SPECIAL: Final = {
 }
 """Characters that the formatter would take for its own, or show as a prettier one (groff_char(7))."""
 _OPTION: Final = re.compile(r"(?<![\w-])-[\w-]*")
-_UNDERLINED: Final = re.compile(r"\b[A-Z][A-Z|]*\b")
+_UNDERLINED: Final = re.compile(r"\b[A-Z][A-Z_|]*\b")
 
 
 def escape(text: str) -> str:

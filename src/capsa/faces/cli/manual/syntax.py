@@ -86,15 +86,14 @@ class Takes(Enum):
 
 
 _BY_VALUE: Final = {
-    "F": Takes.FILES,
     "PATH": Takes.FILES,
     "FILE": Takes.FILES,
     "FOLDER": Takes.FILES,  # `backup` also takes single files
     "DIR": Takes.FOLDERS,
-    "KEY": Takes.KEYS,
-    "KEY|CAP": Takes.KEYS,
+    "STORED_PATH": Takes.KEYS,
+    "STORED_PATH|CAP": Takes.KEYS,
     "PREFIX": Takes.KEYS,
-    "PREFIX|KEY": Takes.KEYS,
+    "PREFIX|STORED_PATH": Takes.KEYS,
     "COMMAND": Takes.WORDS,
 }
 """By the word that stands for the value in the help; one that is not here is the user's own."""
