@@ -308,6 +308,7 @@ class Restoration(Struct, frozen=True):
 class Resumption(Struct, frozen=True):
     """A backup that this computer has taken over; `notes` say what became of the files of an interrupted run.
 
+    `schedule` is empty if the backup had none: then it has none here either.
     If it is `locked`, the node cannot follow the schedule until it has a way to open the keys.
     """
 

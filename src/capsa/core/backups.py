@@ -160,22 +160,34 @@ def describe_schedule(folder: FolderRecord) -> str:
     return f"every {unit if folder.every == size else count_of(folder.every // size, unit)}"
 
 
-def describe_backup(folder: FolderRecord, computer: str, state: str, *, known: bool, successor: str = "") -> str:
+def describe_backup(
+    folder: FolderRecord,
+    computer: str,
+    state: str,
+    *,
+    known: bool,
+    successor: str = "",
+    is_unscheduled: bool = False,
+    place: str = "",
+) -> str:
     """Say how a folder is or was backed up, and what to do; `state` as in `capsa.api.Backup`.
 
     Without a record, schedule and path are not `known`. `successor` names another computer that replaced that one.
+    `place` is the argument of `--folder`, if the command that resumes the backup needs one.
     """
     source = "the output of a command" if folder.is_output else folder.folder
     how = f"backed up {describe_schedule(folder)} from {source}" if known else "in snapshots made"
+    how = "backed up without a schedule" if is_unscheduled else how
     if state in ("here", "elsewhere"):
         return f"{folder.key} is {how} on {'this computer' if state == 'here' else computer}"
     if state == "paused" and folder.is_output:
         then = f"to go on: capsa backup --as {quote(folder.key)} --daily HH:MM --stdin-from COMMAND"
     elif state == "paused":
-        then = f"restore it, then resume: capsa resume {quote(folder.key)} --restore{'' if known else ' --folder PATH'}"
+        command = f"capsa resume {quote(folder.key)} --restore{place and f' --folder {place}'}"
+        then = f"restore it{'' if is_unscheduled else ', then resume'}: {command}"
     else:
         then = f"it is paused on {successor}" if successor else f"to go on: capsa recover --replaces {quote(computer)}"
-    return f"{folder.key} {'was' if known else 'is'} {how} on {computer}; {then}"
+    return f"{folder.key} {'was' if known or is_unscheduled else 'is'} {how} on {computer}; {then}"
 
 
 def describe_problem(folder: FolderRecord, written: int, computer: str, now: float) -> str:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
+import shlex
+import shutil
 from contextlib import contextmanager
 
 import pytest
@@ -13,10 +16,12 @@ from capsa.api.backup import pipeline
 from capsa.api.drill.record import read_drills
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.connection import connect_home
+from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import foresee
 from capsa.api.schedule.run import keep_folder
 from capsa.api.targets import addresses
+from capsa.client.listings.pages import ListingPages
 from capsa.core.drill import Outcome
 from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
 from capsa.faces.cli import main
@@ -161,6 +166,77 @@ def test_a_damaged_local_block_is_not_lost_while_the_target_is_absent(ann):
     assert ann.last("status")[1]["files"]["safety"] == "safe"
 
 
+def test_no_command_speaks_of_loss_or_forgetting_while_a_target_may_have_the_data(ann):
+    ann.back_up()
+    rot(ann.home / "store")
+    with ann.unplugged():
+        commands = (
+            "verify --deep",
+            "snapshots",
+            "status",
+            "info docs/film",
+            f"get docs/film -o {ann.docs}/x",
+        )
+        said = {words.split()[0]: ann.text(*words.split()) for words in commands}
+        for text in said.values():
+            assert not re.search(r"\blost\b|forget|[Ss]napshot \w+ is damaged|docs damaged", text), text
+        for command in ("verify", "snapshots", "status"):
+            assert "could not be checked" in said[command] and "plug in usb" in said[command].lower()
+        assert "it may be on usb" in said["get"]
+        snapshot = ann.last("snapshots")[1]
+        assert (snapshot["damaged"], snapshot["complete"], snapshot["unchecked"]) == (False, False, ["usb"])
+        with Client(ann.home) as client:
+            health = client.health()
+        assert (health.safety, health.lost, health.unknown > 0) == ("risk", 0, True)
+    assert "forget" not in ann.text("status")
+    assert ann("verify")[0] == 0
+    assert ann.last("snapshots")[1]["complete"]
+
+
+def test_a_snapshot_whose_list_of_files_may_be_on_an_absent_target_is_not_damaged(ann, monkeypatch):
+    ann.back_up()
+    read = ListingPages.read.__func__
+
+    async def read_as_lost(cls, link, roots):
+        pages = await read(cls, link, roots)
+        pages.lost = pages.unreadable = (1 << len(roots)) - 1
+        return pages
+
+    monkeypatch.setattr(ListingPages, "read", classmethod(read_as_lost))
+    with ann.unplugged():
+        code, sums = ann.last("verify")
+    assert (code, sums["damaged_snapshots"]) == (4, [])
+    assert "plug in usb" in ann.stderr and "forget" not in ann.stderr
+    assert ann("verify")[0] == 5
+
+
+def test_a_catalog_that_may_be_on_an_absent_target_is_not_lost(ann):
+    ann.back_up()
+    shutil.rmtree(ann.home / "store")
+    with ann.unplugged():
+        said = ann.text("snapshots")
+    assert "it may be on usb" in said and "lost" not in said
+
+
+def test_what_a_second_disk_lacks_is_looked_for_on_the_first_and_never_to_be_forgotten(ann, tmp_path):
+    ann.back_up("--local-copy", "no")
+    (ann.docs / "film").unlink()
+    (second := tmp_path / "second" / "usb").mkdir(parents=True)
+    with ann.unplugged():
+        assert ann("backup", str(ann.docs), "--to", str(second))[0] == 0
+        assert ann.last("drill")[1]["outcome"] == "waiting"
+        assert "has everything" not in ann.text("verify")
+    (words := tmp_path / "words").write_text(ann.phrase)
+    ann.home, options = tmp_path / "new", ["--phrase-file", str(words), "--no-passphrase"]
+    assert ann("recover", "--from", str(second), *options, "--replaces", "Ann")[0] == 0
+    assert not any(one["damaged"] for one in ann("snapshots")[1])
+    for command in ("verify", "status", "snapshots"):
+        said = ann.text(command)
+        assert "capsa recover --from DISK" in said and "forget" not in said, said
+    assert ann("recover", "--from", str(ann.usb), *options)[0] == 0
+    assert ann("verify")[0] == 0
+
+
 @pytest.mark.parametrize("is_recovered", [False, True])
 def test_blocks_that_are_only_on_an_absent_target_could_not_be_checked(ann, tmp_path, is_recovered):
     ann.back_up("--local-copy", "no")
@@ -186,6 +262,7 @@ def test_a_block_that_is_damaged_on_its_only_target_is_lost_until_the_next_backu
     code, documents = ann(*command.split())
     assert code == 5
     assert "docs/film" in [one.get("key") for one in documents if one["lost"]]
+    assert ann.last("snapshots")[1]["damaged"] and ann.last("status")[1]["files"]["safety"] == "lost"
     ann.back_up("--local-copy", "no")
     code, sums = ann.last("verify", "--deep")
     assert (code, sums["damaged_snapshots"]) == (0, [])
@@ -254,6 +331,52 @@ def test_a_target_does_not_hide_what_the_members_lack(ann, tmp_path):
             code, documents = ann("drill")
             assert code in (4, 5)  # the node may have learnt of the damage already
             assert "docs/film" in [one.get("key") for one in documents if "target" not in one]
+
+
+# --- the first steps, and those after a recovery
+
+
+@pytest.mark.parametrize("old_place", ["user/papers/docs", "unmounted/docs"])
+def test_the_printed_command_restores_a_backup_without_a_schedule_and_adds_none(ann, tmp_path, monkeypatch, old_place):
+    (user := tmp_path / "user").mkdir()
+    monkeypatch.setenv("HOME", str(user))
+    (tmp_path / old_place).parent.mkdir()
+    ann.docs = ann.docs.rename(tmp_path / old_place)
+    ann.back_up()
+    shutil.rmtree(ann.docs.parent)
+    (words := tmp_path / "words").write_text(ann.phrase)
+    monkeypatch.setenv("CAPSA_PASSPHRASE", "twelve boxers hunt")
+    ann.home, options = tmp_path / "new", ["--phrase-file", str(words), "--replaces", "Ann"]
+    [backup] = ann.last("recover", "--from", str(ann.usb), *options)[1]["backups"]["folders"]
+    said = ann.text(*shlex.split(backup["sentence"].partition(": capsa ")[2]))
+    place = ann.docs if old_place.startswith("user") else user / "docs"
+    assert (place / "film").read_bytes() == FILM
+    assert "locked" not in said and not read_settings(ann.home).keep
+    assert ann(*shlex.split(said.partition("again: capsa ")[2]))[0] == 0, ann.stderr
+    assert ann.last("status")[1]["health"] == "ok"
+
+
+def test_a_recovery_that_replaces_no_computer_prints_a_command_that_restores(ann, tmp_path, monkeypatch):
+    ann.back_up()
+    (words := tmp_path / "words").write_text(ann.phrase)
+    ann.home = tmp_path / "new"
+    said = ann.text("recover", "--from", str(ann.usb), "--phrase-file", str(words), "--no-passphrase")
+    monkeypatch.chdir(tmp_path)
+    assert ann(*re.findall(r"capsa (restore \S+ -o \S+)", said)[0].split())[0] == 0
+    assert (tmp_path / "restored" / "docs" / "film").read_bytes() == FILM
+
+
+def test_init_and_a_failing_recover_mention_disks(ann, tmp_path):
+    ann.back_up()
+    (kit := tmp_path / "words").write_text(ann.phrase)
+    old, ann.home = ann.home, tmp_path / "new"
+    for given in (["nowhere"], [str(kit)], ["--kit", str(kit)]):
+        assert ann.text("recover", *given).count("capsa recover --from DISK") == 1
+    for folder in (ann.usb, old):
+        assert f"capsa recover --from {folder}" in ann.text("recover", str(folder), "--kit", str(kit))
+    assert "with --from" in ann.text("recover", "s3://backups/ann")
+    said = ann.text("init", "--no-passphrase")
+    assert "capsa backup FOLDER --to DISK" in said and "capsa recover --from DISK" in said
 
 
 # --- what the other commands say

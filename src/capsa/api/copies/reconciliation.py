@@ -16,7 +16,7 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
-from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.listing import ask_sole_targets, ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
 from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
@@ -30,6 +30,7 @@ from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.files.names import as_key
+from capsa.core.health.targets import advise_other_disk
 from capsa.errors import IncompleteError, UsageError
 
 INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
@@ -59,8 +60,17 @@ async def _add_targets(connection: HomeConnection, report: CopyReport, targets: 
     rewritten = sum(one.repaired for one in targets)
     sole = await ask_sole_targets(connection) if targets else ()
     restored = max(0, report.corrupt - report.missing) if sole else 0  # the node fetched these from a target
+    lines = await ask_targets(connection) if targets else ()
+    absent = tuple(line.name for line in lines if not line.is_present)
+    unchecked = len(report.damaged_snapshots) if absent else 0  # their lists of files may be on those targets
     return replace(
         report,
+        damaged_snapshots=() if absent else report.damaged_snapshots,
+        unchecked_snapshots=report.unchecked_snapshots + unchecked,
+        missing=report.missing + unchecked,
+        left=report.left + unchecked,
+        absent_targets=absent,
+        loss_advice=advise_other_disk(lines),
         corrupt=report.corrupt + rewritten,
         repaired=report.repaired + rewritten + restored,
         targets=tuple(targets),

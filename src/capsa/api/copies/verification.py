@@ -86,6 +86,10 @@ class CopyReport(Struct):
     unchecked: int = 0
     targets: tuple[TargetUpdate, ...] = ()
     needs_target: bool = False
+    absent_targets: tuple[str, ...] = ()
+    """The names of the targets that could not be read."""
+    loss_advice: str = ""
+    """What to try before lost data is given up."""
 
     def update(self, later: CopyReport) -> None:
         """Take what is still wrong from a verification that followed a repair."""

@@ -37,7 +37,7 @@ from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
-from capsa.core.health.files import FileFacts, Safety, weigh
+from capsa.core.health.files import FileFacts, Safety, targets_to_check, weigh
 from capsa.core.health.targets import check_targets
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
 from capsa.core.text.times import moment
@@ -54,8 +54,9 @@ class Health(Struct, frozen=True):
     """The verdict: `safety` is safe, empty, working, risk or lost; a `sentence` says why, and `advice` what helps.
 
     Of all `files`, `away` ones have a copy on another computer, `complete` ones all copies that they should have, and
-    `lost` ones none; the copies of `unknown` further ones may be on computers that are off. They lag during a put, and
-    where counting takes long; they are None before the first count, and with locked keys once the files have changed.
+    `lost` ones none; the copies of `unknown` further ones may be on targets, or on computers that are off. They lag
+    during a put, and where counting takes long; they are None before the first count, and with locked keys once the
+    files have changed.
     `missing_bytes` are still to be sent, in about `seconds_left`: None if that cannot be told. `keepers` are the people
     whose computers have copies; `answering` of `others` are there.
     """
@@ -94,17 +95,19 @@ async def ask_health(connection: HomeConnection) -> Health:
     if count is None and not facts.locked:
         count = facts.summary.count
 
+    unknown = {Grade.UNKNOWN, Grade.LOST} if count and targets_to_check(facts, count) else {Grade.UNKNOWN}
+
     def files(*grades: Grade) -> int | None:
         return None if count is None else count.of(*grades)
 
     return Health(
         verdict.safety,
         verdict.sentence,
-        files(*(grade for grade in Grade if grade is not Grade.UNKNOWN)),
+        files(*(grade for grade in Grade if grade not in unknown)),
         files(Grade.SAFE, Grade.ASLEEP, Grade.SHORT),
         files(Grade.SAFE, Grade.ASLEEP, Grade.UNCOPIED),
-        files(Grade.LOST),
-        files(Grade.UNKNOWN),
+        files(*{Grade.LOST} - unknown),
+        files(*unknown),
         facts.status.repair_size,
         facts.status.repair_seconds or None,
         facts.keepers,

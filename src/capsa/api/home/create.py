@@ -40,6 +40,7 @@ from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 
 T = TypeVar("T")
 
+FROM_DISK_HINT: Final = "If you have backed up to a disk, no card is needed: run 'capsa recover --from DISK'."
 _SECRET_SIZE: Final = 32
 _NONCE_SIZE: Final = 16
 _ADMISSION_SECONDS: Final = 4.0
@@ -262,7 +263,8 @@ async def recovering(
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",
                     "Try again when one is online, or ask any member for a new card ('capsa card'), and give it as "
-                    f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'}",
+                    f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'} "
+                    f"{FROM_DISK_HINT}",
                 )
             met = True  # from now on the home is good for something
             warnings = (*notes, *_warnings(recovered, await connection.roster(), has_source=source is not None))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from shlex import quote
 from typing import Final
@@ -52,7 +53,7 @@ from capsa.core.files.names import is_sound, last_part
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
 from capsa.core.schedule import FOLDERS_MAX
-from capsa.core.snapshots.runs import PINNED
+from capsa.core.snapshots.runs import PINNED, RunRecord
 
 RESUME_LOCK: Final = "resume.lock"
 """Held while a folder is in `capsa.toml` and still counts as paused."""
@@ -66,6 +67,8 @@ class FoundBackup(Struct, frozen=True):
     folder: FolderRecord
     record: SettingsRecord
     snapshots: Sequence[StoredSnapshot]
+    is_unscheduled: bool = False
+    """Whether it was only backed up by commands, so that there is no schedule to take over."""
 
 
 async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = ()) -> None:
@@ -166,11 +169,16 @@ class _Computers(Struct, frozen=True):
         continued = {one.key for node in heirs for one in self.records[node].folders if one.kept}
         places = {one.key: one.folder for one in self.records[here].folders}
         snapshots = self._snapshots_of(device)
-        for folder in (one for one in record.folders if one.key not in continued):
-            made = [one for one in snapshots if one.prefix == folder.key]
+        for recorded in (one for one in record.folders if one.key not in continued):
+            made = [one for one in snapshots if one.prefix == recorded.key]
+            # The releases that record runs also store schedules; capsa 0.2.0 did neither.
+            run = made[0].run if made and not known and device not in self.lost else None
+            folder = replace(recorded, folder=_place_of(run) or recorded.folder)
             last, place = made[0].record if made else None, places.get(folder.key, folder.folder)
             target = local(place)
             next_name = self.name_of(successor) if successor in living else ""
+            refusal = _refusal(folder.key, target, self.home.root) if state == "paused" else ""
+            other_place = _suggest_place(folder.key, self.home.root) if refusal or not (known or _place_of(run)) else ""
             shown = Backup(
                 key=folder.key,
                 computer=computer,
@@ -182,11 +190,19 @@ class _Computers(Struct, frozen=True):
                 files=last.files if last else 0,
                 size=last.size if last else 0,
                 target=str(target),
-                refusal=_refusal(folder.key, target, self.home.root) if state == "paused" else "",
+                refusal=refusal,
                 problem=describe_problem(folder, record.written, computer, self.now) if state == "elsewhere" else "",
-                sentence=describe_backup(folder, computer, state, known=known, successor=next_name),
+                sentence=describe_backup(
+                    folder,
+                    computer,
+                    state,
+                    known=known,
+                    successor=next_name,
+                    is_unscheduled=bool(run),
+                    place=other_place,
+                ),
             )
-            yield FoundBackup(shown, folder, record, made)
+            yield FoundBackup(shown, folder, record, made, is_unscheduled=bool(run))
 
     def _snapshots_of(self, device: NodeId) -> list[StoredSnapshot]:
         """Return those that a computer made, whatever its clock did, then those of its predecessors.
@@ -197,6 +213,20 @@ class _Computers(Struct, frozen=True):
         own = (one for one in self.snapshots if one.maker == device)
         in_order = sorted(own, key=lambda one: (one.run.lamport if one.run else -1, one.number))
         return [*(one for one in self.snapshots if one.maker in before), *in_order][::-1]
+
+
+def _place_of(run: RunRecord | None) -> str:
+    """Return the path of the folder that a run read; nothing if it is unknown, or could not be in a `FolderRecord`."""
+    with suppress(UnicodeError):
+        if run and b"\0" not in run.folder and run.folder.startswith((b"/", b"~/")):
+            return run.folder.decode()
+    return ""
+
+
+def _suggest_place(key: str, root: Path) -> str:
+    """Return, as it is typed in a shell, a harmless place for a folder whose old place is refused or unknown."""
+    name = last_part(key)
+    return "PATH" if doubt_about(local(f"~/{name}"), root) else f"~/{quote(name)}"
 
 
 def _refusal(key: str, target: Path, root: Path) -> str:

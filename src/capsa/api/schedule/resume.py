@@ -201,6 +201,7 @@ async def resume_backup(
 ) -> Resumption:
     """Back up a paused folder from this computer as before, by default from its old place.
 
+    A folder that had no schedule gets none, and only ceases to be paused.
     Unless it is to be resumed `anyway`, raises with nothing changed: `RefusedError` while the folder lacks files of its
     last whole backup, `IncompleteError` while its schedule or a later backup may be on computers that are off.
     """
@@ -223,7 +224,8 @@ async def resume_backup(
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
     files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
     rule, rules = replace(backup.folder, folder=str(place), exclude_file=files), KeepRules(*backup.record.forget)
-    add_folder(root, rule, rules, dry_run=True)
+    if not backup.is_unscheduled:
+        add_folder(root, rule, rules, dry_run=True)
     notes = await _drop_lost(connection, later)
     notes += [
         f"The exclude file {one} is not used: give it to 'capsa backup' with the schedule again." for one in dropped
@@ -242,7 +244,7 @@ async def resume_backup(
         )
     async with snapshots_turn(root, RESUME_LOCK):
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
-        used = add_folder(root, rule, rules, {"movable": is_of_backup}).forget
+        used = None if backup.is_unscheduled else add_folder(root, rule, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found)
     for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
         if begun.affects(key, str(place)):
@@ -260,8 +262,15 @@ async def resume_backup(
             f"{backup.shown.computer} ran commands around it: give --before and --after to 'capsa backup' again."
         )
     notes += [one.message for one in find_overlaps(connection, [key])]
+    if backup.is_unscheduled:
+        return Resumption(key, str(place), "", tuple(notes))
     is_locked = not await can_open_unattended(connection)
     return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes), locked=is_locked)
+
+
+async def has_schedule(connection: HomeConnection, key: str) -> bool:
+    """Whether resuming a paused folder adds a schedule."""
+    return not (await _find(connection, key, "paused"))[0].is_unscheduled
 
 
 async def dismiss_backup(connection: HomeConnection, key: str) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -11,12 +11,12 @@ from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.targets.listing import ask_sole_targets, lacking_snapshots
+from capsa.api.targets.listing import ask_sole_targets, ask_targets, lacking_snapshots
 from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import grade_snapshots
 from capsa.core.files.names import Spellings
-from capsa.core.health.targets import protecting
+from capsa.core.health.targets import protecting, unchecked_targets
 from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED
 from capsa.core.snapshots.runs import PINNED
@@ -53,11 +53,13 @@ class Snapshot(Struct, frozen=True):
     """The files that changed while they were read: their stored content may be inconsistent."""
     imported: bool = False
     """Whether it was made with `time`, from an older state of the folder."""
+    unchecked: tuple[str, ...] = ()
+    """The names of the targets that may have a part of it which no node has. Then it is not called `damaged`."""
 
     @property
     def complete(self) -> bool:
         """Whether it is neither partial nor damaged, and all that it shows had its copies."""
-        return not (self.lacking or self.partial or self.damaged or self.unreadable)
+        return not (self.lacking or self.partial or self.damaged or self.unreadable or self.unchecked)
 
     @property
     def pinned(self) -> bool:
@@ -134,7 +136,18 @@ async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> 
     for line in protecting(await ask_sole_targets(connection)):
         lacks = lacking_snapshots(connection, line, found)
         listed = [one if one.id in lacks else replace(one, lacking=0) for one in listed]
-    return sorted(listed, key=lambda one: (not one.imported, one.created))
+    return sorted(await allow_for_targets(connection, listed), key=lambda one: (not one.imported, one.created))
+
+
+async def allow_for_targets(connection: HomeConnection, snapshots: Sequence[Snapshot]) -> list[Snapshot]:
+    """Return these snapshots; a damaged one is `unchecked` instead while a target may have what it lacks."""
+    lines = await ask_targets(connection, look=True) if any(one.damaged for one in snapshots) else ()
+
+    def judge(snapshot: Snapshot) -> Snapshot:
+        names = tuple(line.name for line in unchecked_targets(lines, [snapshot.id]))
+        return replace(snapshot, damaged=False, unchecked=names) if snapshot.damaged and names else snapshot
+
+    return [judge(one) for one in snapshots]
 
 
 async def check_snapshot(connection: HomeConnection, made: Snapshot) -> Snapshot:

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import StoredFile, stored_file_of
-from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
+from capsa.api.snapshots.listing import Snapshot, allow_for_targets, find_snapshots, find_unreadable
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import Contents
@@ -25,6 +25,8 @@ from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences, content_of
 from capsa.core.snapshots.selector import ID_SHOWN, means_latest, means_now, select_snapshots, with_id
+from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.text.quantities import join
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UnreachableError, UsageError
 
@@ -86,8 +88,11 @@ async def look_back(
 async def _check_readable(connection: HomeConnection, text: str) -> None:
     """Raise if a text is the id of a snapshot that is listed, but whose record cannot be read."""
     beginning = text.strip()[:ID_SHOWN]  # the rest of its id is in the record
-    for snapshot in map(Snapshot.of, with_id(beginning, await find_unreadable(connection))):
+    unreadable = [Snapshot.of(one) for one in with_id(beginning, await find_unreadable(connection))]
+    for snapshot in await allow_for_targets(connection, unreadable):
         name = f"Snapshot {snapshot.id[:ID_SHOWN]}"
+        if snapshot.unchecked:
+            raise UnreachableError(f"{name} cannot be read: it may be on {join(snapshot.unchecked)}.", UNPLUGGED_HINT)
         if snapshot.damaged:
             raise NotFoundError(f"{name} is damaged: its record is lost.", "'capsa snapshots' lists the others.")
         raise UnreachableError(f"No node that answers has {name.lower()}.", "Try again when more nodes are running.")

@@ -29,6 +29,7 @@ from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX
+from capsa.core.text.advice import UNPLUGGED_HINT
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
@@ -48,7 +49,10 @@ class Branch(StrEnum):
 class CatalogLostError(NotFoundError):
     """No node has a page of the catalog. Only a new computer can go on with the rest, and with earlier catalogs."""
 
-    def __init__(self) -> None:
+    def __init__(self, cause: NotFoundError) -> None:
+        if cause.hint == UNPLUGGED_HINT:
+            super().__init__(f"A part of your catalog cannot be read. {cause.message}", cause.hint)
+            return
         super().__init__(
             "A part of your catalog is damaged or lost on every computer.",
             "If this lasts, stop the node and run 'capsa --home NEW recover --replaces NAME' with this computer's "
@@ -148,8 +152,8 @@ class CurrentContents(Contents):
     async def _fetch(self, block: BlockId) -> memoryview:
         try:
             return await super()._fetch(block)
-        except NotFoundError:
-            raise CatalogLostError from None
+        except NotFoundError as error:
+            raise CatalogLostError(error) from None
 
     def _note(self, gap: Gap) -> None:
         self.gaps[gap.device] = gap

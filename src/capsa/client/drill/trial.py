@@ -91,6 +91,8 @@ class Trial:
         self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
         self._lost: list[VersionEntry] = []
         self._snapshots: dict[VersionEntry, str] = {}
+        self._awaited = set[VersionEntry]()
+        """The snapshots that the target is known to lack, because their content is only on other targets."""
         self._stored = self._files = self._size = self._missing = self._unlisted = 0
         self.suspects: dict[str, int] = {}
         """Where the first lost files failed, as `Sample` takes them."""
@@ -197,6 +199,7 @@ class Trial:
                 self._miss(Miss(entry.key, await self._why(lost=missing[BlockId(entry.root)])))
         needed = await NeededData.open(self._others, there)
         self._snapshots = {one.entry: one.name or rfc3339(one.created) for one in needed.snapshots}
+        self._awaited = {one.entry for one in needed.snapshots if self._target and one.id in self._target.lacks}
         async for version, need in needed.distinct_versions():
             yield version, needed.select(need.snapshots)[0].entry if need.snapshots else version
         lost = needed.select(needed.pages.lost)
@@ -211,7 +214,9 @@ class Trial:
         version, source, parts = piece
         sink = _Discard()
         reason = await self._fetch(version, parts, sink)
-        if reason is Outcome.LOST and not self._target:
+        if reason is Outcome.LOST and source in self._awaited:
+            reason = Outcome.WAITING
+        elif reason is Outcome.LOST and not self._target:
             [copies] = await ask_copies(self._link, [version], home=self._owner.device, prove=False)
             waits = copies.durable == 1 and not copies.offloaded
             reason = Outcome.WAITING if waits else await self._fetch(version, parts, sink)  # copies may have just come

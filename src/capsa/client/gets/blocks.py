@@ -13,6 +13,7 @@ from capsa.core.files.chunks import open_page
 from capsa.core.files.pages import BlockRef
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import Label
+from capsa.core.text.advice import UNPLUGGED_HINT
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 PATIENCE_SECONDS: Final = 10.0
@@ -98,7 +99,9 @@ class LastingBlocks:
         """Return a block's bytes, checked against its id; `IntegrityError` if no node has it, or `UnreachableError`."""
         try:
             return await self._blocks.fetch(block, size)
-        except NotFoundError:
+        except NotFoundError as error:
+            if error.hint == UNPLUGGED_HINT:
+                raise IntegrityError(error.message, error.hint) from None
             raise IntegrityError(
                 "A block of this file is lost: no node of the network has it.",
                 "If you have the file elsewhere, put it again. 'capsa history' lists its other versions.",

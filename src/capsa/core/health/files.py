@@ -14,7 +14,7 @@ from capsa.core.control.claims import BIN_DAYS, BinShare
 from capsa.core.control.status import PeerLine, StatusReply
 from capsa.core.control.targets import TargetLine
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary
-from capsa.core.health.targets import name_with_times
+from capsa.core.health.targets import advise_check, advise_other_disk, name_with_times, unchecked_targets
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
@@ -168,6 +168,11 @@ def _yours(count: FileCount | None) -> str:
     return "Your file is" if files == 1 else f"Your {files:,} files are" if files else "Your files are"
 
 
+def targets_to_check(facts: FileFacts, count: FileCount) -> list[TargetLine]:
+    """Return the targets that may have what a count found on no computer."""
+    return unchecked_targets(facts.targets, () if count.of(Grade.UNKNOWN, Grade.LOST) else count.damaged)
+
+
 def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now: datetime) -> FileJudgment:
     """Judge files that are on no computer that is known to have them."""
     if count is None and grade is Grade.UNKNOWN and any(map(is_resting, facts.silent)):  # as after a restart
@@ -186,14 +191,22 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
         return replace(judged, advice=_count_anew(facts)) if old else judged
     advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa repair' to see which."
     sentence = f"{_some(count, '', grade)} could not be found on any computer{when}."
+    names = [one[:ID_SHOWN] for one in count.damaged[:_NAMED_MAX]] + ["others"] * (len(count.damaged) > _NAMED_MAX)
+    if unchecked := targets_to_check(facts, count):
+        what = _some(count, "", grade)
+        if names and not count.of(grade):
+            what = f"Snapshot {names[0]}" if len(names) == 1 else f"Snapshots {join(names)}"
+        where = join([line.name for line in unchecked])
+        sentence = f"{what} could not be checked{when}: some data is on no computer, and may be on {where}."
+        return FileJudgment(Safety.RISK, sentence, advise_check(unchecked), is_problem=True)
     if count.damaged:
-        names = [one[:ID_SHOWN] for one in count.damaged[:_NAMED_MAX]] + ["others"] * (len(count.damaged) > _NAMED_MAX)
         damaged = f"Snapshot {names[0]} is damaged" if len(names) == 1 else f"Snapshots {join(names)} are damaged"
         sentence = f"{sentence} {damaged}." if count.of(grade) else f"{damaged}{when}."
         advice = (
             "A backup repairs what is still on the disk. 'capsa verify' names the files that stay lost, "
             "and 'capsa forget ID' removes a damaged snapshot."
         )
+    advice = advise_other_disk(facts.targets) or advice
     safety = Safety.LOST if grade is Grade.LOST else Safety.RISK
     return FileJudgment(safety, sentence, f"{advice} {_count_anew(facts)}" if old else advice, is_problem=True)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -32,6 +32,34 @@ def protecting(lines: Sequence[TargetLine], version: VersionEntry | None = None)
 def has_version(line: TargetLine, version: VersionEntry) -> bool:
     """Whether a version was in the catalog that a target had when it last had everything."""
     return any(mark.device == version.dot.device and mark.sequence >= version.dot.sequence for mark in line.heads)
+
+
+def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = ()) -> list[TargetLine]:
+    """Return the targets that may have data which no computer has. While there are any, that data is not called lost.
+
+    A target is ruled out if it is present and its update has failed, or if it is known to lack all these `snapshots`.
+    """
+    return [
+        line
+        for line in lines
+        if not (line.is_present and line.failure) and not (snapshots and set(line.lacks).issuperset(snapshots))
+    ]
+
+
+def advise_check(unchecked: Sequence[TargetLine]) -> str:
+    """Say how to find out whether the `unchecked_targets` have the missing data, and to get it back."""
+    absent = [line.name for line in unchecked if not line.is_present and not line.address.is_bucket]
+    return f"Plug in {join(absent)}, and run 'capsa verify'." if absent else "Run 'capsa verify'."
+
+
+def advise_other_disk(lines: Sequence[TargetLine]) -> str:
+    """Return advice on lost data if a target never had everything; else nothing.
+
+    After a recovery from such a target, the rest is usually on a disk that this computer does not know yet.
+    """
+    if not (names := [line.name for line in lines if not line.updated]):
+        return ""
+    return f"A disk other than {join(names)} may have the missing data: run 'capsa recover --from DISK'."
 
 
 def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+UNPLUGGED_HINT: Final = "Plug in its disk, and try again."
+"""The hint of a `NotFoundError` for a block that is not known to be lost, since a target could not be read."""
 _ON_THE_PAGE: Final = {
     r"Store files with --copies 1 or more\.": "Choose more copies under Settings.",
     r"Ask for more \('owner_limit'[^)]*\)": "Ask for more space",
@@ -24,6 +26,7 @@ _ON_THE_PAGE: Final = {
     r"Run 'capsa unpublish' first[^.]*\.": "Stop publishing it under Shared first.",
     r"Run 'capsa up' here while a member's node runs\.": "Leave this computer on, and see First steps.",
     r"Invite a person who will keep copies for you\.": "Invite a person to keep copies, or add a disk under Backups.",
+    r"in its place, run 'capsa target add FOLDER'": "in its place, add it under Backups",
     r"Add a target on another disk,": "Add another disk under Backups,",
     r"Run 'capsa target sync' while a target is plugged in\.": "Plug in your disk, or choose Update now under Backups.",
     r"Run 'capsa target sync' for advice\.": "Choose Update now under Backups for advice.",

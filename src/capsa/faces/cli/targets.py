@@ -61,7 +61,8 @@ def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
         if one.state == "current":
             replaced = f"; {count_of(one.repaired, 'damaged block')} replaced" if one.repaired else ""
             same_disk = ", but is on the same disk as your files" if one.same_disk else ""
-            screen.say(safe_line(f"{one.name} was checked and has everything{same_disk}{replaced}."))
+            what = "your files, but not all earlier snapshots" if one.elsewhere else "everything"
+            screen.say(safe_line(f"{one.name} was checked and has {what}{same_disk}{replaced}."))
         elif one.state == "absent":
             screen.say(safe_line(f"{one.name} is not plugged in, and was not checked."))
         else:

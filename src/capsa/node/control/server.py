@@ -16,7 +16,7 @@ from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
 from capsa.core.messages import Got, Message
 from capsa.core.publications import Publish
-from capsa.errors import DiskError, RefusedError, UnknownKindError, UnreachableError
+from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.net.throttle import RateLimit
@@ -186,6 +186,8 @@ class CommandHandlers(Component):
         async with self._pacer.fetching(message.size):
             try:
                 return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
+            except NotFoundError as error:
+                raise (self._targets.explain_missing(error) if self._targets else error) from None
             except (DiskError, UnreachableError) as error:
                 error.hint = OFFLINE_HINT if self._peers.pool.suspension else error.hint
                 raise

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 from capsa.core.control import targets as t
 from capsa.core.control.commands import Done
 from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
-from capsa.errors import BusyError, CapsaError, LostConnectionError, ProtocolError, RefusedError
+from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.text.quantities import join
+from capsa.errors import BusyError, CapsaError, LostConnectionError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -59,6 +61,13 @@ class TargetHandlers(Component):
             if job.session is session and job.running is not None:
                 job.running.cancel()
                 del self._jobs[ticket]
+
+    def explain_missing(self, error: NotFoundError) -> NotFoundError:
+        """Return the error for a block that was not found. It is not called lost while a target is absent."""
+        records = self._registry.records.values()
+        if not (absent := [one.name for one in records if not self._keeper.site(one.id).is_present]):
+            return error
+        return NotFoundError(f"No computer has a block that is needed; it may be on {join(absent)}.", UNPLUGGED_HINT)
 
     async def _list(self, session: Session, message: t.ListTargets, payload: memoryview) -> Answer:
         records = list(self._registry.records.values())

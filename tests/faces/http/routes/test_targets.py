@@ -10,6 +10,7 @@ import capsa
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.http.conftest import Site
 from tests.node.network import until
+from tests.stores.bucket.service import KEY, s3_service
 
 pytestmark = pytest.mark.full
 TARGETS = "/local/targets"
@@ -38,6 +39,10 @@ async def test_a_target_is_filled_checked_and_removed_by_jobs(site, tmp_path):
     assert await last_job(site, target) == ("done", "USB-1 was updated.")
     assert [one["current"] for one in site.local("GET", TARGETS).json["targets"]] == [True]
 
+    assert [one["location"] for one in site.local("GET", "/status").json["targets"]] == [str(disk)]
+    for_token = site.call("GET", "/status")
+    assert [one["name"] for one in for_token.json["targets"]] == ["USB-1"] and bytes(disk) not in for_token.body
+
     disk.rename(tmp_path / "drawer")
     assert site.local("POST", f"{TARGETS}/sync", {"name": "USB-1", "check": True}).status == 202
     state, outcome = await last_job(site, target)
@@ -45,6 +50,24 @@ async def test_a_target_is_filled_checked_and_removed_by_jobs(site, tmp_path):
     assert site.local("POST", f"{TARGETS}/remove", {"name": target}).status == 202
     assert (await last_job(site, target))[0] == "done"
     assert site.local("GET", TARGETS).json == {"targets": []}
+
+
+async def test_a_bucket_that_is_added_by_the_form_is_filled_and_recovers_the_files(tmp_path):
+    phrase = capsa.create_home(ann := tmp_path / "ann", name="Ann").phrase
+    (key := tmp_path / "key.txt").write_text("".join(f"{name} = {value}\n" for name, value in KEY.items()))
+    with s3_service() as service:
+        form = {"endpoint": service.url, "region": "garage", "credentials": str(key)}
+        with NodeProcess.started(ann, "--listen", "none", "--http", "127.0.0.1:0") as node:
+            site = Site(ann, str(node.http))
+            site.file("PUT", "note", b"hello")
+            added = site.local("POST", TARGETS, {"place": "s3://pool/ann", "name": "Cloud", **form})
+            assert added.status == 201, added.body
+            assert await last_job(site, added.json["target"]["id"]) == ("done", "Cloud was updated.")
+            assert b"s3://" not in site.call("GET", "/status").body
+        new = tmp_path / "new"
+        await asyncio.to_thread(capsa.recover, phrase, home=new, source="s3://pool/ann", service=form)
+        async with capsa.AsyncClient(new) as client:
+            assert await client.read("note") == b"hello"
 
 
 async def test_a_friend_imports_a_disk(tmp_path):

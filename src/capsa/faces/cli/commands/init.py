@@ -40,7 +40,8 @@ def main(options: Namespace, screen: Screen) -> None:
     copies = whole_number(options.copies, "--copies")
     name = check_name(options.name)  # before the passphrase is asked for
     show_new_home(create_home(root, name=name, passphrase=new_passphrase(options, screen), copies=copies), screen)
-    screen.say("\nStart the node with 'capsa up'; then invite others with 'capsa invite'.")
+    screen.say("\nBack up to a disk with 'capsa backup FOLDER --to DISK'; 'capsa recover --from DISK' reads it later.")
+    screen.say("To keep copies at friends, start the node with 'capsa up'; then invite them with 'capsa invite'.")
 
 
 def free_place(options: Namespace) -> Path:

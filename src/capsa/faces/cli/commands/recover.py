@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 import sys
 from argparse import ArgumentParser, Namespace
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
+from shlex import quote
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.create import is_home_of, recovering
+from capsa.api.home.create import FROM_DISK_HINT, is_home_of, recovering
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.members.replacement import list_replaceable, replace_computer
@@ -18,12 +20,13 @@ from capsa.api.members.roster import ID_SHOWN
 from capsa.api.recovery import find_source
 from capsa.api.results import Backups, RecoveredHome
 from capsa.api.schedule.backups import list_backups
+from capsa.api.snapshots.listing import find_backed_up
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
 from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
 from capsa.core.text.quantities import count_of
-from capsa.errors import UsageError
+from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.commands.resume import backup_lines
@@ -118,11 +121,15 @@ def main(options: Namespace, screen: Screen) -> None:
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
     recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
-    run(_recover(recovery, options.replaces, screen))
+    run(_recover(recovery, options.replaces, screen, names_folders=source is not None))
 
 
 async def _recover(
-    recovery: AbstractAsyncContextManager[tuple[HomeConnection, RecoveredHome]], replaces: str | None, screen: Screen
+    recovery: AbstractAsyncContextManager[tuple[HomeConnection, RecoveredHome]],
+    replaces: str | None,
+    screen: Screen,
+    *,
+    names_folders: bool,
 ) -> None:
     async with recovery as (connection, home):
         show_ids(home, screen)
@@ -139,6 +146,10 @@ async def _recover(
         finally:  # the home is recovered all the same
             found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
             screen.document({**ids_of(home), **found, "replaced": replaced, "backups": backups})
+        if names_folders:
+            resumable = {one.key for one in backups.folders if one.state in ("paused", "here")}
+            for key in sorted(await find_backed_up(connection) - resumable):
+                screen.say(safe_line(f"To restore {key}: capsa restore {quote(key)} -o restored"))
     screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
 
 
@@ -199,6 +210,8 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
     A card that was given beside a kit counts in place of the kit's, which may be old or missing.
     """
     if options.kit is None:
+        if options.card is None and is_terminal(sys.stdin):
+            screen.note(FROM_DISK_HINT)
         text = _card_text(options.card)
         card = _card(text)
         if options.phrase_file is None and wordlist().count(text) >= PHRASE_WORDS:  # a kit, given as CARD
@@ -219,8 +232,9 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
         return entropy, _card(kit)
     except UsageError as error:
         problem, advice = (error.message, error.hint) if has_card(kit) else ("This kit has no contact card.", "")
-        hint = f"{advice} A card from any member ('capsa card') does as well: give it as CARD in addition to --kit."
-        raise UsageError(problem, hint.strip()) from None
+        other = "A card from any member ('capsa card') does as well: give it as CARD in addition to --kit."
+        hint = f"{advice.removesuffix(FROM_DISK_HINT)}{other} {FROM_DISK_HINT}"
+        raise UsageError(problem, hint) from None
 
 
 def _given_with_source(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard | None]:
@@ -237,16 +251,31 @@ def _card_text(given: str | None) -> str:
     """Return the card as it was given: itself, within an invite, or in a file; on stdin for `-` or nothing."""
     if given in (None, STDIN):
         return read_or_paste(STDIN, "the contact card")
+    if given.lower().startswith("s3://"):
+        raise UsageError("This is a bucket, not a contact card.", "To recover from it, give it with --from.")
     if os.path.isdir(given):  # noqa: PTH112 - unlike `Path`, this does not raise for a long card
-        raise UsageError(f"{given} is a folder, not a contact card.", "To recover from it, give it with --from.")
-    return read_pasted(given, "a contact card")
+        hint = f"To recover from it, give it with --from: capsa recover --from {quote(given)}"
+        raise UsageError(f"{given} is a folder, not a contact card.", hint)
+    with _mentioning_disks():
+        return read_pasted(given, "a contact card")
+
+
+@contextmanager
+def _mentioning_disks() -> Iterator[None]:
+    """Add to an error about the card that a disk needs none."""
+    try:
+        yield
+    except CapsaError as error:
+        error.hint = f"{error.hint} {FROM_DISK_HINT}".strip()
+        raise
 
 
 def _card(text: str) -> ContactCard:
     """Return the card in a text, which may be an invite's; `UsageError` if there is none, or it leads nowhere."""
-    card = parse_card_or_invite(text)
-    if not any(contact.addresses for contact in card.members):
-        raise UsageError("This card has no addresses.", "Ask a member whose node runs for a new one.")
+    with _mentioning_disks():
+        card = parse_card_or_invite(text)
+        if not any(contact.addresses for contact in card.members):
+            raise UsageError("This card has no addresses.", "Ask a member whose node runs for a new one.")
     return card
 
 

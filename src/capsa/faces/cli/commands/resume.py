@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 from argparse import ArgumentParser, Namespace
+from pathlib import Path
+from shlex import quote
 from typing import Final
 
 from capsa.api.home.builds import this_build
@@ -11,13 +13,14 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unattended import WAYS, can_open_unattended
 from capsa.api.results import Backups, Restoration, Resumption
 from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
+from capsa.api.schedule.resume import dismiss_backup, has_schedule, restore_backup, resume_backup
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys.prompts import somebody_is_there
 from capsa.faces.cli.keys.unattended import offer_passphrase_file
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, safe_line
@@ -73,7 +76,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             screen.document({"key": options.key, "dismissed": True})
             screen.say(safe_line(f"{options.key} is not backed up here. Its files and snapshots stay."))
         else:
-            await offer_passphrase_file(connection, screen)  # now, since a restore may take all night
+            if somebody_is_there() and await has_schedule(connection, options.key):
+                await offer_passphrase_file(connection, screen)  # now, since a restore may take all night
             restored = await _restore(connection, options, screen) if options.restore else None
             done = await resume_backup(connection, options.key, options.folder, anyway=options.anyway)
             show_resumption(connection, done, screen)
@@ -122,6 +126,13 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
 def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
     """Say that a folder is backed up again, and what keeps the node from doing so."""
     screen.document(done)
+    if not done.schedule:
+        command = f"capsa backup {quote(done.folder)}"
+        command += "" if Path(done.folder).name == done.key else f" --as {quote(done.key)}"
+        screen.say(safe_line(f"{done.key} had no schedule, so none was added. To back it up again: {command}"))
+        for note in done.notes:
+            screen.warn(note)
+        return
     state = "is scheduled to be backed up" if done.locked else "is backed up"
     screen.say(safe_line(f"{done.key} {state} {done.schedule} from {done.folder}."))
     for note in (*done.notes, *node_notes(connection)):

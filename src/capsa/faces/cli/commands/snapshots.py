@@ -10,11 +10,13 @@ from typing import Final
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
+from capsa.api.targets.listing import ask_targets
 from capsa.core.files.names import spellings
+from capsa.core.health.targets import advise_check, advise_other_disk
 from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots import selector
 from capsa.core.snapshots.moments import show_moment
-from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.start import at_home
@@ -46,9 +48,15 @@ async def main(options: Namespace, screen: Screen) -> None:
         shown = await list_snapshots(context, folder)
         there_are_some = shown or (folder and await list_snapshots(context))
         names = {} if screen.json else await names_of_devices(context)
+        targets = await ask_targets(context) if any(one.damaged or one.unchecked for one in shown) else ()
     for snapshot in shown:
         screen.document(snapshot_as_json(snapshot))
         screen.result(snapshot_as_text(snapshot, names))
+    if unchecked := [line for line in targets if any(line.name in one.unchecked for one in shown)]:
+        where = join([line.name for line in unchecked])
+        screen.note(one_line(f"Some data is on no computer, and may be on {where}. {advise_check(unchecked)}"))
+    elif advice := advise_other_disk(targets):
+        screen.note(one_line(advice))
     if not shown and not context.link.gaps.since():
         what = f"No snapshot shows {options.prefix}." if there_are_some else "There are no snapshots yet."
         screen.note(f"{what} 'capsa backup' or 'capsa snapshot' makes one.")
@@ -87,6 +95,7 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
         "unread": list(snapshot.unread),
         "changing": list(snapshot.changing),
         "imported": snapshot.imported,
+        **({"unchecked": list(snapshot.unchecked)} if snapshot.unchecked else {}),
     }
 
 
@@ -104,6 +113,7 @@ def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
         *(["partial"] if snapshot.partial else []),
         *(["with older files"] if snapshot.unread and not snapshot.partial else []),
         *(["with changing files"] if snapshot.changing else []),
-        *(["damaged"] if snapshot.damaged else ["incomplete"] if snapshot.lacking else []),
+        *(["damaged"] if snapshot.damaged else ["incomplete"] if snapshot.lacking and not snapshot.unchecked else []),
+        *(["could not be checked"] if snapshot.unchecked else []),
     )
     return "  ".join(columns)

@@ -12,7 +12,7 @@ from capsa.api.copies.verification import CopyReport, VerifiedVersion
 from capsa.api.home.connection import HomeConnection
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.core.text.quantities import count_of
+from capsa.core.text.quantities import count_of, join
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
@@ -48,7 +48,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Name the files that lack copies, and sum up."""
     report = await check(options, screen, deep=options.deep)
-    if report.left > report.lost and not report.unchecked:
+    if report.left > report.lost and not _may_be_on_absent_targets(report):
         screen.note("Your node makes missing copies when it can; 'capsa repair' makes them now.")
     return finish(report, screen)
 
@@ -110,8 +110,9 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     fine = "no target has all of them" if report.needs_target else "all copies exist"
     screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or fine))
     show_checks(report.targets, screen)
-    if report.unchecked:
-        screen.note("Some blocks may be only on a target that cannot be read now. Plug it in, and repeat the command.")
+    if _may_be_on_absent_targets(report):
+        which = one_line(join(report.absent_targets)) or "the target that cannot be read now"
+        screen.note(f"Some data may be only on a target, and could not be checked: plug in {which}, and try again.")
     if report.needs_target and not report.lost:
         screen.note("Some changes are only on this computer. Run 'capsa target sync' while a target is plugged in.")
     if report.away:
@@ -124,7 +125,9 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")
     if report.lost:
         screen.note("No node has the lost blocks. If you have these files elsewhere, store them again.")
-    if report.damaged_snapshots:
+    if report.loss_advice and (report.lost or report.damaged_snapshots):
+        screen.note(one_line(report.loss_advice))
+    elif report.damaged_snapshots:
         screen.note(
             "A backup repairs snapshots with the files that are still on the disk. If one stays damaged, its other "
             "files can still be restored; 'capsa forget ID' removes it."
@@ -132,6 +135,10 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     if report.lost or report.damaged_snapshots:
         return Exit.INTEGRITY
     return Exit.FEWER_COPIES if report.left or report.needs_target else Exit.DONE
+
+
+def _may_be_on_absent_targets(report: CopyReport) -> bool:
+    return bool(report.unchecked or (report.unchecked_snapshots and report.absent_targets))
 
 
 def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
@@ -145,5 +152,6 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     shown += "" if found.lost or found.unchecked else show_unreadable(copies.durable)
     damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""
+    lost += f", {count_of(found.unchecked, 'block')} could not be checked" if found.unchecked else ""
     where = f" in snapshot {snapshot}" if snapshot else ""
     screen.say(f"{one_line(found.key) or 'the catalog and the lists of snapshots'}{where}: {shown}{damaged}{lost}")

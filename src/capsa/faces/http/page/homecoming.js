@@ -58,6 +58,8 @@ export async function show(_place, main) {
     const listed = [...backups.folders.filter(({ state }) => state === "paused"), ...backups.folders.filter(({ key, state }) => state === "here" && jobs.has(key))];
     const own = listed.filter((folder) => listed.find(({ key }) => key === folder.key) === folder);
     const left = own.filter((folder) => folder.state === "paused" || isActive(jobs.get(folder.key)));
+    // A folder without a schedule is listed no longer once it is back.
+    const unscheduled = restorations.filter((job) => job.progress && !isActive(job) && !backups.folders.some(({ key }) => key === job.key));
     const replaced = before.length > 0 || !others.length;
     if (replaced) localStorage.removeItem(BEGUN);
     computers.fill(replaced, h("p", {}, before.length ? `This computer replaces ${before.join(" and ")}.`
@@ -66,8 +68,8 @@ export async function show(_place, main) {
     const ready = left.filter((folder) => !folder.refusal && !isActive(jobs.get(folder.key)));
     folders.fill(replaced && !left.length,
       h("p", {}, left.length ? "Each comes back as it was at its last whole backup, and is then backed up as before. No file on this computer is overwritten."
-        : own.some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
-      h("ul", { class: "items" }, own.map(folderRow)),
+        : [...own, ...unscheduled].some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length || unscheduled.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
+      h("ul", { class: "items" }, own.map(folderRow), unscheduled.map(unscheduledRow)),
       ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
         "A backup needs your keys, and they lock again soon.", button("Let capsa open them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
@@ -135,6 +137,12 @@ export async function show(_place, main) {
       h("a", { class: "button", href: "#/files/" }, "Go to your files"))));
   return () => { ended = true; clearTimeout(timer); };
 }
+
+const unscheduledRow = ({ key, progress, notes, problem }) => h("li", {},
+  h("p", {}, h("strong", {}, key), " → ", h("span", { class: "mono" }, progress.folder)),
+  notes.map((note) => h("p", { class: "note" }, note)),
+  problem ? h("p", { class: "bad", role: "alert" }, problem) : h("p", { class: "good" }, "It is back."),
+  h("p", {}, "It has no schedule. Add it under Backups to have it backed up regularly."));
 
 function step(heading) {
   const element = h("li", {});

@@ -35,9 +35,9 @@ export class TimeLine {
   // Say which day is shown.
   show(index) {
     this.index = index;
-    const { created, name, lacking, damaged } = this.days[index];
+    const { created, name, lacking, damaged, unchecked } = this.days[index];
     this.heading.textContent = `As it was on ${dayInFull(created)}`;
-    this.about.textContent = [`at ${timeOf(created)}`, name && `“${name}”`, damaged ? "Damaged: some of its files are lost" : lacking && "Some files had too few copies then"].filter(Boolean).join(" · ");
+    this.about.textContent = [`at ${timeOf(created)}`, name && `“${name}”`, damaged ? "Damaged: some of its files are lost" : unchecked?.length ? `Could not be checked: some of its files may be only on ${unchecked.join(" or ")}` : lacking && "Some files had too few copies then"].filter(Boolean).join(" · ");
     this.slider.value = index;
     this.slider.setAttribute("aria-valuetext", `${dayInFull(created)}, ${timeOf(created)}`);
     this.field.value = dateOf(created);

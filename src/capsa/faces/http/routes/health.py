@@ -39,7 +39,10 @@ class WhatIf(Struct, frozen=True):
 @routes.add("GET", "/api/v1/status")
 async def get_status(call: Call) -> Status:
     """Tell how this node is."""
-    return await call.client.status()
+    status = await call.client.status()
+    if call.is_local:
+        return status
+    return replace(status, targets=tuple(replace(target, location="") for target in status.targets))
 
 
 @routes.add("GET", "/api/v1/health")
