@@ -18,7 +18,7 @@ def owner_keys(home: Home, passphrase: str | None = None) -> OwnerKeys:
     if isinstance(keystore, OpenKeystore):
         return OwnerKeys.from_entropy(keystore.reveal(home.owner))
     if passphrase is None:
-        raise LockedError("The keys of this home are locked.", "Give the passphrase.")
+        raise LockedError("The keys are locked.", "Give the passphrase.")
     return OwnerKeys.from_entropy(keystore.reveal(home.owner, passphrase))
 
 

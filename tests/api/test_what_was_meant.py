@@ -31,7 +31,7 @@ def keys(files):
 
 @pytest.mark.parametrize("name", ["", "/", "./", "//"])
 def test_what_an_empty_variable_leaves_of_a_name_removes_nothing(home, root, name):
-    with pytest.raises(UsageError, match="key is empty"):
+    with pytest.raises(UsageError, match="path is empty"):
         home.remove(name, recursive=True)
     assert run(root, "rm", "-r", name).code == 2
     assert home.read("kept") == b"2"

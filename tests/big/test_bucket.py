@@ -154,7 +154,10 @@ def test_damage_is_repaired_a_second_node_refused_and_a_successor_takes_over(net
     assert network.stored("cloud") == stored
 
     shutil.copytree(network.root("cloud"), room / "copy", ignore=shutil.ignore_patterns("control.sock"))
-    assert "A copy of this home" in run(room / "copy", "up", "--listen", "none", timeout=600).last["error"]["message"]
+    assert (
+        "A copy of this data directory"
+        in run(room / "copy", "up", "--listen", "none", timeout=600).last["error"]["message"]
+    )
     assert network.nodes["cloud"].running
 
     old = network.nodes["cloud"].node

@@ -43,7 +43,7 @@ def test_a_file_is_found_shown_shared_and_removed_by_keyboard(site: Site, open_p
     expect(details.get_by_text("Version 2")).to_be_visible()
     assert site.file("GET", "papers/2024/Brief an Müller.txt").body == b"first words"
     details.get_by_role("button", name="Share").click()
-    cap = page.get_by_label("The text to share").input_value()
+    cap = page.get_by_label("The share token").input_value()
     check_accessible(page)
     page.keyboard.press("Escape")
     details.get_by_role("button", name="Rename").click()

@@ -33,7 +33,7 @@ def test_the_steps_go_on_after_a_reload_a_second_tab_and_a_killed_process(tmp_pa
         expect(page.get_by_role("radio", name="3")).to_be_checked()
         check_accessible(page)
         site.process.kill()
-        page.get_by_role("button", name="Make my home").click()
+        page.get_by_role("button", name="Set up capsa").click()
         expect(page.get_by_text("does not answer")).to_be_visible()
         assert not Home.exists(home)
     with website(home) as site:
@@ -44,10 +44,10 @@ def test_the_steps_go_on_after_a_reload_a_second_tab_and_a_killed_process(tmp_pa
         other.goto(page.url)
         for tab in (page, other):
             expect(tab.get_by_label("Your name")).to_have_value("Ann")
-        page.get_by_role("button", name="Make my home").click()
+        page.get_by_role("button", name="Set up capsa").click()
         expect(page.get_by_role("heading", name="Welcome, Ann")).to_be_visible(timeout=START_MS)
         other.get_by_label("Your name").fill("Eve")
-        other.get_by_role("button", name="Make my home").click()
+        other.get_by_role("button", name="Set up capsa").click()
         expect(other.get_by_role("heading", name="Welcome, Ann")).to_be_visible(timeout=START_MS)
         site.process.kill()
     with website(home) as site:
@@ -70,7 +70,7 @@ def _finish(page: Page) -> None:
     words = [cell.split()[1] for cell in cells.all_inner_texts()]
     check_accessible(page)
     page.get_by_role("button", name="Close", exact=True).last.click()
-    page.get_by_role("button", name="Try the way back").click()
+    page.get_by_role("button", name="Test recovery").click()
     fields = page.get_by_label(re.compile(r"Word \d+"))
     for field in fields.all():
         field.fill("wrong")
@@ -100,7 +100,7 @@ def test_a_silent_network_is_explained_and_joined_later(tmp_path: Path, browser:
         page.get_by_text("Protect it with a passphrase").click()
         page.get_by_label("Passphrase").fill("correct horse")
         page.get_by_role("button", name="Join").click()
-        expect(page.get_by_text("wait to be let in")).to_be_visible(timeout=START_MS)
+        expect(page.get_by_text("waiting to be admitted")).to_be_visible(timeout=START_MS)
         assert site.event()["event"] == "ready"
         capsa.Client(tmp_path / "ben").lock()
         page.reload()
@@ -111,5 +111,5 @@ def test_a_silent_network_is_explained_and_joined_later(tmp_path: Path, browser:
         expect(page.locator(".wrong")).to_contain_text("passphrase")
         page.get_by_label("Passphrase").fill("correct horse")
         page.get_by_role("button", name="Unlock").click()
-        expect(page.get_by_text("wait to be let in")).to_be_visible()
+        expect(page.get_by_text("waiting to be admitted")).to_be_visible()
     page.close()

@@ -48,7 +48,7 @@ def test_a_selection_is_downloaded_dragged_and_moved_back(site, open_page):
     press(page, "Undo")
     store(site, "a.txt")
     row.drag_to(page.get_by_label("Folders").get_by_role("link", name="Files"))
-    expect(page.get_by_text("a.txt is stored already, with other content.")).to_be_visible()
+    expect(page.get_by_text("a.txt is already stored with different content.")).to_be_visible()
     assert site.file("GET", "a.txt").body == b"a.txt"
 
 
@@ -68,7 +68,7 @@ def test_a_folder_is_renamed_moved_shared_removed_and_taken_back(site, open_page
     page.get_by_role("link", name=MARKUP).click()
     expect(page.get_by_role("heading", name=MARKUP)).to_be_visible()
     press(page, "Actions for this folder", "Share")
-    cap = page.get_by_label("The text to share").input_value()
+    cap = page.get_by_label("The share token").input_value()
     press(page, "Close")
     page.get_by_role("searchbox").fill(cap)
     assert downloaded(page, f"Download {MARKUP}.zip")[1].keys() == {f"{MARKUP}/a", f"{MARKUP}/day/b"}
@@ -152,10 +152,10 @@ def test_settings_are_changed_and_a_refusal_keeps_the_dialog(site, open_page):
     assert (read_settings(site.home).capacity, read_settings(site.home).limit_upload) == (2_500_000_000, 10**6)
     press(page, "Pause for 4 hours", "Go on now", "Set one …")
     page.keyboard.type("correct horse")
-    page.get_by_label("The same again").press_sequentially("correct hose\n")
+    page.get_by_label("Repeat the new passphrase").press_sequentially("correct hose\n")
     expect(page.get_by_role("alert")).to_have_text("The two new passphrases differ.")
     check_accessible(page)
-    page.get_by_label("The same again").fill("correct horse")
+    page.get_by_label("Repeat the new passphrase").fill("correct horse")
     press(page, "Save")
     page.get_by_text("The new passphrase is set.").wait_for()
     press(page, "Make a key …")

@@ -186,7 +186,7 @@ def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     expect(page.get_by_role("progressbar", name="Documents").or_(back)).to_be_visible(timeout=PATIENCE_MS)
     expect(back).to_be_visible(timeout=PATIENCE_MS)
     expect(page.get_by_text(re.compile("Lost .*zoo.mp4"))).to_be_visible()
-    page.get_by_role("button", name="Let capsa open them").click()
+    page.get_by_role("button", name="Let capsa unlock them").click()
     unlock(page, "Allow it")
     page.get_by_role("link", name="Go to your files").click()
     expect(page.get_by_role("link", name="Bring my folders back")).to_be_hidden()

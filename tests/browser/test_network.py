@@ -131,7 +131,7 @@ def test_an_invite_of_the_page_lets_a_person_in(network: Network, open_page: Any
     dialog = page.get_by_role("dialog", name="Invite a person")
     expect(dialog.get_by_role("img", name="The invite as a code to scan")).to_be_visible()
     check_accessible(page)
-    invite = dialog.get_by_label("Or the invite alone").input_value()
+    invite = dialog.get_by_label("Or copy only the invite").input_value()
     run_well(tmp_path / "emil", "join", "--no-passphrase", "--name", "Emil", stdin=invite.encode())
     with NodeProcess.started(tmp_path / "emil", "--listen", "tcp://127.0.0.1:0", "--http", "off"):
         dialog.get_by_role("button", name="Close").click()

@@ -43,13 +43,13 @@ def test_a_phone_stores_its_photos(tmp_path: Path, playwright: Playwright) -> No
             with running(ann, "web", "--no-open") as told:
                 page.goto(told["url"])
                 page.get_by_role("link", name="First steps").click()
-                page.get_by_role("button", name="Let a phone in").click()
+                page.get_by_role("button", name="Connect a phone").click()
                 expect(page.get_by_role("img", name="The address of this page")).to_be_visible()
                 check_accessible(page)
                 small.goto("https://192.168.1.2:4749/")
                 expect(small.get_by_role("heading", name="Files")).to_be_visible()  # it stayed logged in
-                page.get_by_role("button", name="Let phones in no longer").click()
-                expect(page.get_by_text("Phones are no longer let in.")).to_be_visible()
+                page.get_by_role("button", name="End phone access").click()
+                expect(page.get_by_text("Phones no longer have access.")).to_be_visible()
 
 
 def _fingerprint(home: Path) -> str:

@@ -96,7 +96,7 @@ class Person:
         self.page.get_by_text("Protect it with a passphrase").click()
         self.answer({"Your name": "Ann", "Passphrase": PASSPHRASE})
         self.sees("Begin", picture="begin")
-        press(self.page, "Make my home")
+        press(self.page, "Set up capsa")
         self.page.locator(".far .good").wait_for()
         press(self.page, "Make an invite")
         self.sees("It lets one person join", picture="first-steps")

@@ -36,7 +36,7 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
         ann.get_by_role("button", name="I am the first").click()
         ann.get_by_label("Your name").fill("Ann")
         ann.get_by_text("3", exact=True).click()
-        ann.get_by_role("button", name="Make my home").click()
+        ann.get_by_role("button", name="Set up capsa").click()
         ann.get_by_role("button", name="Make an invite").click(timeout=START_MS)
         _, ben = open_home("Ben", PHONE)
         _join(ben, "Ben", ann.get_by_label("The invite", exact=True).input_value())
@@ -63,8 +63,8 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
             )
         check_accessible(ann)
         ann.get_by_role("dialog").last.get_by_role("button", name="Share").click()
-        text = ann.get_by_label("The text to share").input_value()
-        ann.get_by_role("button", name="Copy the text").click()
+        text = ann.get_by_label("The share token").input_value()
+        ann.get_by_role("button", name="Copy the token").click()
         ann.get_by_role("button", name="Close this message").click()  # it is not under the dialog
         check_accessible(ann)
 

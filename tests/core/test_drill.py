@@ -121,7 +121,7 @@ def test_a_clock_that_jumps_or_a_computer_that_was_off_ends_no_week(jump):
 
 def test_a_loss_is_a_problem_at_once_and_stays_while_holders_are_off():
     history = DrillHistory(passed=NOW - DAY).after(missing(Outcome.LOST, "a", "b"), {"aa": 0}, NOW)
-    assert history == DrillHistory(NOW - DAY, NOW, "2 files did not come back", {"aa": 0})
+    assert history == DrillHistory(NOW - DAY, NOW, "2 files could not be recovered", {"aa": 0})
     for drill in (missing(Outcome.UNREACHABLE, "a"), missing(Outcome.WAITING, "a"), Drill(Outcome.ALONE)):
         assert history.after(drill, {}, NOW + 1) == history
 

@@ -71,7 +71,7 @@ def desktop(tmp_path_factory):
         ("rm docs/thesis", "Nothing can be removed"),
         ("mv docs/thesis elsewhere", "Nothing can be moved"),
         ("forget first", "No snapshot can be forgotten"),
-        ("publish docs --name again --yes", "Published folders stay"),
+        ("publish docs --name again --yes", "Published folders cannot be changed"),
     ],
 )
 def test_a_command_does_what_it_can_names_the_computer_and_ends_with_6(desktop, words, shown):
@@ -104,7 +104,7 @@ def test_a_mount_gives_known_files_but_no_shorter_listing_and_says_so_while_it_r
         finally:
             mount.terminate()
         said = mount.communicate()[1]
-    assert said.count("Files may be missing or out of date: the newest list of files from laptop") == 1
+    assert said.count("Files may be missing or out of date: the newest catalog from laptop") == 1
     assert mount.returncode == 6
 
 

@@ -79,7 +79,7 @@ def test_in_each_situation(tmp_path):
             assert agree(site, "risk", "Pictures") == "degraded"
             (ann / "capsa.toml").write_text("")
             change_drills(
-                ann, lambda _: DrillHistory(86400, 2 * 86400, "1 of 2 files did not come back", tried=time.time())
+                ann, lambda _: DrillHistory(86400, 2 * 86400, "1 of 2 files could not be recovered", tried=time.time())
             )
             assert agree(site, "risk", "The recovery drill of 1970-01-03 failed: 1 of 2") == "degraded"
             assert run_well(ann, "status").last["drilled"] == "1970-01-02T00:00:00Z"

@@ -152,7 +152,7 @@ def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_no
         for name in ("ben", "cleo"):
             network.stop(name)
         assert same(network, "laptop", "film.mkv", file)
-        assert network.ask("laptop", "status")["bytes"] < 1.5 * _SIZE  # the removed file did not come back
+        assert network.ask("laptop", "status")["bytes"] < 1.5 * _SIZE  # the removed file could not be recovered
 
 
 @pytest.mark.full

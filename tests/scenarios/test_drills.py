@@ -152,7 +152,7 @@ def test_a_block_that_only_this_computer_has_is_lost(family, place):
         done = await family.drill()
         assert (done.outcome, done.files) == (LOST, 2)
         assert set(done.missed) == {Miss("film", LOST), Miss("song", LOST)}
-        assert read_drills(family.root).problem == "2 files did not come back"
+        assert read_drills(family.root).problem == "2 files could not be recovered"
         assert "film" not in (family.root / "drill.json").read_text()
         assert await family.circle.get_key("ann", "film") == FILES["film"]
 
@@ -167,7 +167,7 @@ def test_a_page_of_the_catalog_that_only_this_computer_has_is_lost_with_the_file
         done = await family.drill()
         assert done.outcome is LOST
         assert {Miss("", LOST), Miss("late", LOST)} <= set(done.missed)
-        assert read_drills(family.root).problem == "a list of files did not come back"
+        assert read_drills(family.root).problem == "a catalog could not be recovered"
 
     family.play(story)
 
@@ -363,7 +363,7 @@ def test_a_drill_that_began_before_a_loss_was_found_does_not_clear_it(family):
 
         family.on_get = drill_meanwhile
         assert (await family.drill()).outcome is PASSED
-        assert read_drills(family.root).problem == "1 file did not come back"
+        assert read_drills(family.root).problem == "1 file could not be recovered"
 
     family.play(story)
 

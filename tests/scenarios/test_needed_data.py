@@ -344,7 +344,7 @@ def test_a_holder_that_announces_that_it_is_full_is_named_and_not_waited_for(amo
         assert (await net.back_up(by_hand=False)).snapshot.lacking
         assert loop_time() - began < 60  # simulated seconds; the longest wait for copies is 120
         health = await net.health()
-        assert "no more room" in health.sentence and "To free space" in health.advice
+        assert "no more space" in health.sentence and "To free space" in health.advice
 
 
 @pytest.mark.parametrize("update", ["its copies are counted", full("it is pinned")])

@@ -199,7 +199,7 @@ def test_with_too_few_other_nodes_nothing_is_deleted() -> None:
         before = (await status(circle)).size_bytes
         [refused] = await offload(circle, "film")
         assert isinstance(refused.error, UnreachableError)
-        assert refused.error.message == "It must be on 3 other nodes, and is on 2: nothing was deleted here."
+        assert refused.error.message == "It needs to be on 3 other nodes, but is on 2, so nothing was deleted here."
         now = await status(circle)
         assert (now.size_bytes, now.underreplicated) == (before, 0)
         found = await ask(circle, "film")

@@ -287,7 +287,7 @@ def test_what_is_refused_changes_no_count(among, act):
         if act == "evict":
             await net.at("ben", evict, ["ann"])
         elif act == "leave":
-            with pytest.raises(RefusedError, match="No other node takes"):
+            with pytest.raises(RefusedError, match="No other node accepts"):
                 await net.at("ben", leave)
         else:
             await net.at("ben", lambda home: anext(leave(home)))
@@ -418,7 +418,7 @@ def test_who_leaves_counts_a_block_once_however_many_claims_keep_it(among):
             async for one in leave(home):
                 seen.append(one)
 
-        with pytest.raises(RefusedError, match="No other node takes"):
+        with pytest.raises(RefusedError, match="No other node accepts"):
             await net.at("ben", follow)
         assert LARGE < seen[-1].stuck <= kept < 2 * LARGE and max(one.moving for one in seen) <= kept
 

@@ -188,7 +188,7 @@ def test_a_disk_that_fills_while_the_holder_is_off_names_the_cause(among):
         await net.switch_off("ben")
         net.leave_free(8 * MIB)
         net.write(film=10 * MIB)
-        with pytest.raises(NoSpaceError, match="until they are on 1 other node, and are on 0") as raised:
+        with pytest.raises(NoSpaceError, match="until the files are on 1 other node, and they are on 0") as raised:
             await net.back_up()
         assert "online: ben" in raised.value.hint
         await net.switch_on("ben")

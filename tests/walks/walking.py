@@ -76,7 +76,7 @@ class Walker:
         if _NODE.match(line.command):
             node = Terminal(self.machines[on], exports + line.command)
             self._nodes.setdefault(on, []).append(node)
-            node.expect("End this with" if " mount " in line.command else " is up: ")
+            node.expect("To unmount, press" if " mount " in line.command else " is up: ")
             if line.output and not _TRANSCRIPT:
                 node.expect_output(line.output)
             _record(on, line, node)

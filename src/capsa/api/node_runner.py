@@ -214,7 +214,9 @@ async def _lock(home: Home, held: ExitStack, waiting: Callable[[HomeInUseError],
             with suppress(CapsaError):
                 runs = await has_node(home)
             if runs:
-                raise HomeInUseError(f"A node already runs in {home.root}.", "Use that one, or end it first.") from None
+                raise HomeInUseError(
+                    f"A node already runs in {home.root}.", "Use that node, or stop it first."
+                ) from None
             if is_last:
                 raise
             if not reported:

@@ -76,8 +76,8 @@ class CommandOutput:
         """Return what is there, once something is; nothing at the end."""
         data = self._output.read(size)
         if not data and (code := self._process.wait()):
-            how = f"ended with exit code {code}" if code > 0 else f"was ended by signal {-code}"
-            hint = "Run it by itself to see why."
+            how = f"exited with status {code}" if code > 0 else f"was killed by signal {-code}"
+            hint = "Run the command by itself to see why."
             raise CapsaError(f"{self._name} {how}: its output is not stored.", hint)
         if self._is_too_short and not data:
             raise CapsaError(

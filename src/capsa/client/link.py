@@ -147,14 +147,10 @@ class HomeLink:
 
 
 def _silent() -> LostConnectionError:
-    return LostConnectionError(
-        "The home's node does not answer.", "Start it with 'capsa up', then run the command again."
-    )
+    return LostConnectionError("The node does not answer.", "Start it with 'capsa up', then run the command again.")
 
 
 def _expected(reply: Reply, answer: type[M]) -> M:
     if not isinstance(reply.body, answer):
-        raise ProtocolError(
-            "The home's node sent an unexpected answer.", "Restart the node with this version of capsa."
-        )
+        raise ProtocolError("The node sent an unexpected answer.", "Restart the node with this version of capsa.")
     return reply.body

@@ -181,12 +181,14 @@ def describe_backup(
     if state in ("here", "elsewhere"):
         return f"{folder.key} is {how} on {'this computer' if state == 'here' else computer}"
     if state == "paused" and folder.is_output:
-        then = f"to go on: capsa backup --as {quote(folder.key)} --daily HH:MM --stdin-from COMMAND"
+        then = f"to continue: capsa backup --as {quote(folder.key)} --daily HH:MM --stdin-from COMMAND"
     elif state == "paused":
         command = f"capsa resume {quote(folder.key)} --restore{place and f' --folder {place}'}"
         then = f"restore it{'' if is_unscheduled else ', then resume'}: {command}"
     else:
-        then = f"it is paused on {successor}" if successor else f"to go on: capsa recover --replaces {quote(computer)}"
+        then = (
+            f"it is paused on {successor}" if successor else f"to continue: capsa recover --replaces {quote(computer)}"
+        )
     return f"{folder.key} {'was' if known or is_unscheduled else 'is'} {how} on {computer}; {then}"
 
 

@@ -211,9 +211,12 @@ class DrillHistory(Struct, frozen=True):
             return replace(self, tries=0)
         keys = [miss.key for miss in drill.missed if miss.reason is drill.outcome]
         files = count_of(len(keys), "file") + (" or more" if len(keys) == NAMED_MAX else "")
-        what = "a list of files" if "" in keys else files
+        what = "a catalog" if "" in keys else files
         if drill.outcome is Outcome.LOST:
-            problem, suspects = f"{what} did not come back", dict(islice({**self.suspects, **lost}.items(), NAMED_MAX))
+            problem, suspects = (
+                f"{what} could not be recovered",
+                dict(islice({**self.suspects, **lost}.items(), NAMED_MAX)),
+            )
             # What is newly lost may have come back in an earlier try, which then must not count.
             tries = self.tries if (problem, suspects) == (self.problem, self.suspects) else 0
             return replace(self, failed=now, problem=problem, suspects=suspects, tries=tries)

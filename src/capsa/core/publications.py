@@ -144,7 +144,7 @@ def sign_publication(owner: SigningKey, network: NetworkId, publication: Publica
     """Sign a publication; `UsageError` if it has too many folders, or too long names."""
     if len(publication.folders) > FOLDERS_MAX:
         raise UsageError(
-            f"At most {FOLDERS_MAX} folders can be published.", "Unpublish one first, or publish one above."
+            f"At most {FOLDERS_MAX} folders can be published.", "Unpublish one first, or publish a parent folder."
         )
     body = encode(publication)
     signed = encode(_Signed(owner.public, body, owner.sign(_message(network, body))))

@@ -86,7 +86,7 @@ def is_tag(text: str) -> bool:
 def parse_time_of_day(text: str) -> int:
     """Return the minutes after midnight of a time such as `03:00`; `UsageError`."""
     if (found := _CLOCK.fullmatch(text.strip())) is None:
-        raise UsageError(f"{text!r} is no time of the day.", "Write it like 03:00 or 22:30.")
+        raise UsageError(f"{text!r} is not a time of day.", "Write it like 03:00 or 22:30.")
     return int(found[1]) * 60 + int(found[2])
 
 
@@ -172,9 +172,9 @@ def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinf
 def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
     """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
     if not history.kept:
-        unread = "the node is still at it, or did not run since the folder was added"
+        unread = "the backup is still running, or the node has not run since the folder was added"
         return f"{rule.key} was never backed up: {history.problem or unread}"
-    why = history.problem or "the node did not run, or is still at it"
+    why = history.problem or "the node was not running, or the backup is still running"
     day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.kept, now))
     form = "%H:%M" if day.date() == today.date() else "%A" if 0 <= now - history.kept < 6 * DAY else "%Y-%m-%d"
     return f"{rule.key} not backed up since {day:{form}}: {why}"

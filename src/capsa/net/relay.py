@@ -63,14 +63,14 @@ class Relay:
         number = message.connection
         target = self._sessions().get(NodeId(message.target))
         if not self._limit or is_relayed(session.remote) or number in self._passed:
-            raise RefusedError("This node does not pass on the connection.")
+            raise RefusedError("This node does not relay the connection.")
         if target is None or target is session or target.closed or is_relayed(target.remote):
             raise UnreachableError("This node is not connected to that one.")
         if target.hello is None or RELAYED not in target.hello.features:
             raise UnreachableError("That node accepts no relayed connections.", "Update capsa there.")
         opened = sum(passed.ends[0] is session for passed in self._passed.values())
         if len(self._passed) >= self._limit or opened >= max(1, self._limit // 2):
-            raise BusyError("This node passes on as many connections as it may.")
+            raise BusyError("This node has reached its limit of relayed connections.")
         self._passed[number] = _Passed(session, target)
         try:
             await target.call(OfferRelayed(number, session.peer.node), timeout=OFFER_SECONDS)

@@ -94,7 +94,7 @@ class SecretChooser:
     def check(self, session: Session, message: Message) -> None:
         """Raise `NotMemberError` on a request for which a session is not good."""
         if session.outdated and not isinstance(message, GetSecrets | TakeSecret):
-            raise NotMemberError("This session was opened with an old secret of the network.", "Begin anew.")
+            raise NotMemberError("This session was opened with an old secret of the network.", "Connect again.")
 
     async def renew(self, session: Session, address: str, theirs: Hello, *, seconds: float, last: bool) -> bool:
         """Whether a session that we dialled has to begin anew; both sides know a secret for that then.

@@ -62,6 +62,6 @@ class FloodGuard:
         if owner not in self._logged:
             self._logged.add(owner)
             _log.warning(
-                "%s asks more of this node than members may, and is slowed down; 'capsa doctor' says what to do",
+                "%s sends more requests than members may, and is slowed down; 'capsa doctor' says what to do",
                 self._name_of(owner),
             )

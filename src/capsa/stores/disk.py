@@ -51,8 +51,8 @@ def check_shared_memory(error: apsw.Error) -> None:
     """Raise `DiskError` if a database failed since files cannot be mapped into memory, as on some FUSE mounts."""
     if getattr(error, "extendedresult", 0) == apsw.SQLITE_IOERR_SHMMAP:
         raise DiskError(
-            "The home's file system cannot map files into memory, which databases need.",
-            "Move the home to a disk of this computer.",
+            "The data directory's file system cannot map files into memory, which databases need.",
+            "Move the data directory to a disk of this computer.",
         ) from None
 
 

@@ -47,7 +47,9 @@ class Pins:
             try:
                 status = file_status(self._disk, name)
             except OSError as error:
-                raise DiskError(f"The home's {name} cannot be found ({error.strerror}).", "Check the disk.") from error
+                raise DiskError(
+                    f"The data directory's {name} cannot be found ({error.strerror}).", "Check the disk."
+                ) from error
             if status is None or status.identity != identity:
-                return MisplacedError(f"The home's {name} {MISPLACED}.", _HINT)
+                return MisplacedError(f"The data directory's {name} {MISPLACED}.", _HINT)
         return None

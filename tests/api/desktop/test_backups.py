@@ -80,7 +80,7 @@ async def test_the_empty_folder_of_a_new_computer_does_not_take_the_place_of_the
         shutil.rmtree(user / "Pictures")
         (user / "Pictures").mkdir()
         await replace_computer(new := await house.recover("new"), "ann")
-        with pytest.raises(RefusedError, match="not back"):
+        with pytest.raises(RefusedError, match="has not been restored"):
             await add_backup(new, "~/Pictures")
         assert [(one.key, one.state) for one in (await list_backups(new)).folders] == [("Pictures", "paused")]
 

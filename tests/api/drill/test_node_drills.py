@@ -30,7 +30,7 @@ async def test_a_node_drills_once_its_keys_are_open(tmp_path, monkeypatch, caplo
     caplog.set_level(logging.DEBUG, chores.__name__)
 
     async def was_locked():
-        return "keys of this home are locked" in caplog.text
+        return "keys are locked" in caplog.text
 
     async def has_passed():
         return read_drills(ann.root).passed > 0

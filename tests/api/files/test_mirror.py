@@ -126,7 +126,7 @@ async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
         await put(ann, photos)
     with pytest.raises(RefusedError):
         await put(ann, photos, limit="49%")
-    with pytest.raises(NoSpaceError, match="nothing was taken out of the view: The disk is full"):
+    with pytest.raises(NoSpaceError, match="--mirror removed nothing: The disk is full"):
         await put(ann, photos, limit="10", before=fail)
     assert await listed(ann) == everything
     assert len(await put(ann, photos, limit="50%")) == 10

@@ -127,7 +127,7 @@ def test_names_that_differ_in_case_or_begin_alike_are_others(home):
 @pytest.mark.gate
 def test_other_bytes_at_the_target_are_refused_or_stay_as_a_version(home):
     fill(home, one=b"1", two=b"2", same=b"1")
-    with pytest.raises(RefusedError, match="other content"):
+    with pytest.raises(RefusedError, match="different content"):
         home.move("one", "two")
     with pytest.raises(SurpriseError):
         home.move("one", "two", new_version=True, expected=lambda version: version is None)

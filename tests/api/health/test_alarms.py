@@ -49,7 +49,7 @@ async def test_a_command_is_told_by_its_environment_and_its_stdin(
     [
         (["sh", "-c", "exit 3"], 60.0, "exit code 3"),
         (["/nowhere/tell-me"], 60.0, "No such file"),
-        (["sh", "-c", "sleep 1000 & wait"], 0.2, "was ended"),
+        (["sh", "-c", "sleep 1000 & wait"], 0.2, "was stopped"),
     ],
 )
 async def test_a_command_that_fails_is_logged_and_ended(

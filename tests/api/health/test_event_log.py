@@ -31,7 +31,7 @@ async def test_a_node_logs_its_start_who_is_there_and_its_end(
         ready = asyncio.Event()
         running = asyncio.ensure_future(run_home(home, settings, lambda _: ready.set()))
         await ready.wait()
-        assert " started: node " in caplog.text and "keeps up to 1.0 GB for others." in caplog.text
+        assert " started: node " in caplog.text and "stores up to 1.0 GB for others." in caplog.text
         await until(told)
         running.cancel("SIGTERM was received")
         with pytest.raises(asyncio.CancelledError):

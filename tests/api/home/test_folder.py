@@ -99,7 +99,7 @@ def test_a_long_path_has_room_for_the_databases(tmp_path: Path) -> None:
 
 
 def test_an_absent_home_says_how_to_make_one(tmp_path: Path) -> None:
-    with pytest.raises(HomeError, match="There is no home") as caught:
+    with pytest.raises(HomeError, match="There is no data directory") as caught:
         Home.open(tmp_path)
     assert "capsa init" in caught.value.hint
 

@@ -183,7 +183,7 @@ def test_a_watched_folder_that_fails_is_overdue_after_an_hour_and_tried_again(tm
             folders.end = fail
             await asyncio.sleep(HOUR)
             [overdue] = faults(tmp_path, wall.now())
-            assert "as the log of the node says" in overdue
+            assert "the node's log says why" in overdue
             folders.end = lambda: Run(1)
             await asyncio.sleep(HOUR)
             assert not faults(tmp_path, wall.now())
@@ -234,7 +234,7 @@ def test_a_folder_that_was_added_without_a_restart_is_named_after_a_day(tmp_path
     (tmp_path / "capsa.toml").write_text('[[keep]]\nfolder = "/photos"\n')
     written = (tmp_path / "capsa.toml").stat().st_mtime
     assert not faults(tmp_path, written + HOUR)
-    assert "did not run since the folder was added" in faults(tmp_path, written + DAY)[0]
+    assert "has not run since the folder was added" in faults(tmp_path, written + DAY)[0]
 
 
 def test_a_schedule_follows_the_time_zone(tmp_path, monkeypatch):

@@ -147,7 +147,7 @@ async def test_they_stay_as_they_are_while_new_claims_have_fewer_copies(tmp_path
             await until(has_own_copies)
             before = await list_snapshots(new)
             await house.lose("bob")
-            with pytest.raises(UnreachableError, match="stays as it is"):
+            with pytest.raises(UnreachableError, match="was not changed"):
                 await remove(new, key, from_snapshots=True)
             assert await list_snapshots(new) == before
             await house.network.up("bob", bootstrap=(house.network.address("new"),))

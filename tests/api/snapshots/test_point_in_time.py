@@ -45,9 +45,9 @@ def test_a_folder_is_read_compared_and_brought_back_as_a_snapshot_shows_it(tmp_p
         assert home.bring_back("notes/a", when) == []
         with pytest.raises(NotFoundError, match="was not stored then"):
             home.bring_back("notes/d", when)
-        with pytest.raises(NotFoundError, match="No snapshot shows film"):
+        with pytest.raises(NotFoundError, match="No snapshot contains film"):
             home.read("film", at=when)
-        with pytest.raises(UsageError, match="chooses a version"):
+        with pytest.raises(UsageError, match="selects a version"):
             home.read("notes/a", version=1, at=when)
 
 

@@ -427,7 +427,7 @@ async def test_a_network_that_is_lost_ends_all_and_a_repeat_goes_on(tmp_path: Pa
 async def test_a_node_that_stays_away_ends_all(tmp_path: Path) -> None:
     class Gone(Vault):
         async def on_fetch(self, block: BlockId) -> None:
-            raise LostConnectionError("The home's node does not answer.")
+            raise LostConnectionError("The node does not answer.")
 
     vault = Gone()
     for index in range(500):

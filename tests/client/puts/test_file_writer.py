@@ -48,7 +48,7 @@ async def test_a_key_that_holds_other_bytes_is_refused_and_keeps_them(tmp_path: 
     first, second = write(tmp_path / "1", noise(9000)), write(tmp_path / "2", noise(9000, "other"))
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         stored = await ann.put(first, "film.bin", copies=0)
-        with pytest.raises(RefusedError, match=r"film\.bin is stored already, with other content"):
+        with pytest.raises(RefusedError, match=r"film\.bin is already stored with different content"):
             await ann.put(second, "film.bin", copies=0)
         assert (await ann.put(first, "film.bin", copies=0)).cap == stored.cap
 

@@ -87,7 +87,7 @@ async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, mo
         await home.remove("one")
         with monkeypatch.context() as away:
             away.setattr(Claimer, "claim", claim_nothing)
-            with pytest.raises(UnreachableError, match="it stays as it is"):
+            with pytest.raises(UnreachableError, match="snapshot was not changed"):
                 await home.service.take_out([KeyRange.only("two")], [made])
         assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
         await home.service.take_out([KeyRange.only("two")], [made])
@@ -258,7 +258,7 @@ async def test_the_snapshots_before_one_that_cannot_be_rewritten_stay_rewritten(
             return (claim_nothing if requests[0].version.key == "three" else claim)(claimer, requests)
 
         monkeypatch.setattr(Claimer, "claim", claim_without_three)
-        with pytest.raises(UnreachableError, match="it stays as it is"):
+        with pytest.raises(UnreachableError, match="snapshot was not changed"):
             await home.service.take_out([KeyRange.only("two")], [first, second])
         now = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
         assert sorted([await home.keys(one) for one in now]) == [["one"], ["one", "three", "two"]]

@@ -81,10 +81,11 @@ CASES = [
      "Some files lack copies; they are being made.", "Leave the computers on."),
     (facts(count(safe=9), uploading=True), "working", "Files are being stored.", "Leave the computers on."),
     (facts(count(Grade.SHORT, safe=9)), "working",
-     "Snapshots, earlier versions or lists of your files lack copies; they are being made.", "Leave the computers on."),
+     "Snapshots, earlier versions or catalogs of your files lack copies; they are being made.",
+     "Leave the computers on."),
     (facts(count(short=9), wanted=3), "working", "Your 9 files lack copies until another computer joins.", INVITE),
     (facts(count(safe=4, alone=5), status={"refusing": named("Ben")}), "risk",
-     "5 of 9 files lack copies: Ben has no more room for you.",
+     "5 of 9 files lack copies: Ben has no more space for you.",
      "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person. To free space there, "
      "delete large files and back up, thin out snapshots with 'capsa forget --keep-last N' (the last one that has "
      "copies always stays), or run 'capsa compact'. Files that were replaced since that snapshot need space beside "
@@ -150,11 +151,16 @@ def test_it_is_never_green_while_anything_is_missing():
         ({"failure": "The disk failed."}, "risk", "The disk failed.", Problem.DISK),
         ({"damaged": 1}, "risk", "Data on this disk is damaged (1 block).", Problem.DAMAGE),
         ({"missed": 2}, "working", "Another node misses 2 blocks that were stored here.", Problem.DAMAGE),
-        ({"duplicate": True}, "risk", "Another process uses a copy of this home", None),
+        ({"duplicate": True}, "risk", "Another process uses a copy of this data directory", None),
         ({"distrusted": named("Ben")}, "working", "Copies on Ben do not count", None),
-        ({"slowed": (SlowedOwner(b"", "Ben", ("requests",)),)}, "working", "This computer slows down members", None),
-        ({"gone": 7, "vanished": 6}, "working", "6 of 9 other nodes went off at once", None),
-        ({"admitted": False}, "working", "No member has accepted this home yet.", None),
+        (
+            {"slowed": (SlowedOwner(b"", "Ben", ("requests",)),)},
+            "working",
+            "This computer is rate-limiting members",
+            None,
+        ),
+        ({"gone": 7, "vanished": 6}, "working", "6 of 9 other nodes went offline at once", None),
+        ({"admitted": False}, "working", "No member has accepted this computer yet.", None),
         ({"left": True}, "working", "This computer has left the network.", None),
     ],
 )

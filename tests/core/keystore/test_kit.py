@@ -140,7 +140,7 @@ def test_lines_that_are_left_out_or_swapped_are_told() -> None:
     for lines in ([first, third, *rest], [first, third, second, *rest], [first, (2, *third[1:]), *rest]):
         with pytest.raises(UsageError, match=r"^Line 2 "):
             parse_card(_typed(lines))
-    with pytest.raises(UsageError, match="goes on after line 3"):
+    with pytest.raises(UsageError, match="continues after line 3"):
         parse_card(_typed([first, second, third]))
 
 

@@ -40,9 +40,9 @@ def test_a_snapshot_is_found(text: str, asked: str, name: str) -> None:
     [
         ("2026-12-01", "photos", NotFoundError, "as old as '2026-12-01'.*10 December 2026, 03:00: 'night-10'"),
         ("2026-12-09", "", NotFoundError, "of all files is.*10 December 2026, 03:00: 'night-10'"),
-        ("nigth-12", "photos", NotFoundError, "no day or time.*Did you mean.*'night-12'"),
-        ("xyz", "photos", NotFoundError, "no day or time.*capsa snapshots"),
-        ("night-12", "films", NotFoundError, "'night-12' does not show films.*photos"),
+        ("nigth-12", "photos", NotFoundError, "not a day or a time.*Did you mean.*'night-12'"),
+        ("xyz", "photos", NotFoundError, "not a day or a time.*capsa snapshots"),
+        ("night-12", "films", NotFoundError, "'night-12' does not contain films.*photos"),
         ("01/02/2026", "photos", UsageError, "2026-02-01 or 2026-01-02"),
     ],
 )
@@ -58,7 +58,7 @@ def test_without_a_snapshot_that_shows_it_there_is_a_hint() -> None:
     assert_says(raised.value, "no snapshots yet.*capsa snapshot")
     with pytest.raises(NotFoundError) as raised:
         select_snapshots("yesterday", NIGHTS, "films", NOW, BERLIN)
-    assert_says(raised.value, "shows films.*some of photos")
+    assert_says(raised.value, "contains films.*snapshots of photos")
 
 
 def test_newer_snapshots_of_folders_tell_of_them_and_older_ones_of_all_others() -> None:

@@ -17,11 +17,11 @@ OPTION = re.compile(r"(?<![\w-])--[a-z]{2}")
 @pytest.mark.parametrize(
     ("hint", "plain"),
     [
-        ("Restore it under another key with --as.", ""),
+        ("Restore it under another path with --as.", ""),
         ("Check the disk. --new-version adds a version to it.", "Check the disk."),
         ("'capsa ls' lists all files.", ""),
         ("Give the passphrase, or run 'capsa unlock'.", "Give the passphrase."),
-        (WAYS, "Under Settings, let capsa open your keys."),
+        (WAYS, "Under Settings, let capsa unlock your keys."),
         ("Run 'capsa repair' to see which.", "Run 'capsa repair' to see which."),
     ],
 )

@@ -21,7 +21,7 @@ def until_found(home: Path) -> dict[str, object]:
     """Ask a home's node how it is, until it knows of its duplicate: the suite's own time limit is the deadline."""
     for _ in range(_SPOKEN_TO):
         status = run_well(home, "status").last
-        if any("copy of this home" in reason for reason in status["reasons"]):
+        if any("copy of this data directory" in reason for reason in status["reasons"]):
             return status
     raise AssertionError(f"{home.name} knows of no duplicate after {_SPOKEN_TO} questions: {status}")
 
@@ -52,7 +52,7 @@ def test_a_home_copied_while_it_runs_stores_nothing_new_until_one_is_gone(tmp_pa
             assert told["duplicate"]["level"] == "error"
         assert run_well(ben, "get", "note.txt", "-o", str(tmp_path / "out.txt")).code == 0
         assert (tmp_path / "out.txt").read_text() == note.read_text()
-        assert "copy of this home" in nodes[1].log.read_text()
+        assert "copy of this data directory" in nodes[1].log.read_text()
 
         nodes.pop().kill()
         nodes.pop().stop()

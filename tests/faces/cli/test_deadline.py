@@ -13,7 +13,7 @@ from capsa.faces.cli.node_process import END_SECONDS
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import until
 
-GIVES_UP = "ended at once"
+GIVES_UP = "exited immediately"
 
 
 @pytest.mark.full

@@ -117,7 +117,7 @@ def test_a_user_without_a_home_folder_is_told_to_name_one(
 
     monkeypatch.setattr("pwd.getpwuid", unknown)
     assert main(["ls"]) == 2
-    assert "no home folder" in (told := capsys.readouterr().err) and "--home" in told
+    assert "no home directory" in (told := capsys.readouterr().err) and "--home" in told
 
 
 @pytest.mark.parametrize("words", COMMANDS, ids=" ".join)

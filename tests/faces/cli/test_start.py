@@ -80,7 +80,7 @@ async def test_a_command_talks_to_the_node_that_is_up(tmp_path: Path) -> None:
 
 
 async def test_an_absent_home_is_said_at_once(tmp_path: Path) -> None:
-    with pytest.raises(HomeError, match="There is no home"):
+    with pytest.raises(HomeError, match="There is no data directory"):
         async with at_home(options_of(tmp_path), keys=True):
             pass
 

@@ -234,11 +234,11 @@ def test_files_are_read_as_they_were_and_cannot_be_changed_then(fs: Any, root: P
         assert then.cat(then.find("days")) == {"days/a": b"then", "days/b": b"gone"}
         then.get("days/b", str(tmp_path / "b"))
         assert (tmp_path / "b").read_bytes() == b"gone"
-        with pytest.raises(PermissionError, match="as it was"):
+        with pytest.raises(PermissionError, match="view of the past"):
             then.pipe_file("days/c", b"x")
-        with pytest.raises(PermissionError, match="as it was"):
+        with pytest.raises(PermissionError, match="view of the past"):
             then.put_file(str(tmp_path / "b"), "days/c")
-        with pytest.raises(PermissionError, match="as it was"):
+        with pytest.raises(PermissionError, match="view of the past"):
             then.rm("days/a")
     finally:
         then.close()

@@ -113,7 +113,7 @@ async def test_a_command_that_is_a_node_for_a_moment_keeps_no_keys(tmp_path: Pat
     async with live(tmp_path, "", copies=0) as network:
         await network.up("ann", serving=False)
         async with network.client("ann") as ann:
-            with pytest.raises(RefusedError, match="No node runs"):
+            with pytest.raises(RefusedError, match="node is not running"):
                 await ann.link.ask(keys.KeepKeys(bytes(32), 60), keys.KeysKept)
 
 

@@ -89,8 +89,8 @@ async def test_status_counts_them(tmp_path: Path) -> None:
             ]
 
         assert told(alarms=1, forks=1) == [
-            "Two copies of a home were in use, and both added to its list of files (1 device).",
+            "Two copies of a data directory were in use, and both changed its catalog (1 device).",
             "1 invite was used by more than one person.",
         ]
         [joining] = told(forks=1, joining=True)
-        assert "The next backup or 'capsa put' joins what both stored" in joining
+        assert "The next backup or 'capsa put' merges what both stored" in joining

@@ -40,4 +40,4 @@ async def test_who_floods_is_slowed_down_and_named(
             status = await ann.status()
             assert [(one.owner, one.work) for one in status.slowed] == [(config.owner, ("records", "requests"))]
             assert (await cid.status()).slowed == (), "Ann passed on no more than she took in"
-    assert caplog.text.count("asks more of this node than members may") == 1
+    assert caplog.text.count("sends more requests than members may") == 1

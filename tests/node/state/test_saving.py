@@ -38,7 +38,7 @@ class Hindered(ThreadWorkers):
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if self.full:
-            raise NoSpaceError("The disk of this home is full.")
+            raise NoSpaceError("The data directory's disk is full.")
         await self.free.wait()
         return await super().run(lane, fn, *args, **kwargs)
 

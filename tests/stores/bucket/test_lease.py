@@ -75,7 +75,7 @@ async def test_a_copy_of_a_home_stops_having_deleted_nothing_and_its_receipts_ho
         await asyncio.sleep(later)
         other = BucketRig(bucket, settle_s=60)
         other.entropy.take(1)
-        assert "A copy of this home" in await serve(other.make(), work)
+        assert "A copy of this data directory" in await serve(other.make(), work)
         blocks += await keep(store, 1) + await keep(store, 4)
         await asyncio.sleep(200)
         await check_has(store, blocks)
@@ -96,7 +96,7 @@ async def test_a_copy_of_an_idle_home_stops_before_it_may_delete(rig, bucket, la
         await asyncio.sleep(later)
         before, other = segments(bucket), BucketRig(bucket, settle_s=SETTLE_SECONDS)
         other.entropy.take(1)
-        assert "A copy of this home" in await serve(other.make(), work, 120)
+        assert "A copy of this data directory" in await serve(other.make(), work, 120)
         assert before.items() <= bucket.objects.items()
 
 
@@ -165,7 +165,7 @@ async def test_a_copy_that_started_on_a_full_bucket_stops_once_there_is_room(rig
         bucket.quota, copy = 0, BucketRig(bucket).make()
         await copy.open()
         bucket.quota = 10**9
-        with pytest.raises(RefusedError, match="A copy of this home"):
+        with pytest.raises(RefusedError, match="A copy of this data directory"):
             await asyncio.wait_for(copy.run(), 400)
         await copy.close()
         await keep(store, 2)

@@ -45,15 +45,15 @@ async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: C
             with suppress(ProcessLookupError):
                 process.terminate()
     if code := process.returncode:
-        how = f"ended with exit code {code}" if code > 0 else f"was ended by signal {-code}"
-        hint = "Run it by itself to see why." + _PIPELINE_HINT * ("|" in command)
-        raise CapsaError(f"The command of --{name} {how}.", hint)
+        how = f"exited with status {code}" if code > 0 else f"was killed by signal {-code}"
+        hint = "Run the command by itself to see why." + _PIPELINE_HINT * ("|" in command)
+        raise CapsaError(f"The --{name} command {how}.", hint)
 
 
 def open_output(command: str, folder: Path, *, may_be_empty: bool) -> CommandOutput:
     """Start a command in a folder as `run_hook` does, to read what it prints."""
     if not folder.is_dir():
-        raise NotFoundError(f"The command of --stdin-from runs in {folder}, which is gone.", "Schedule it again.")
+        raise NotFoundError(f"The --stdin-from command runs in {folder}, which no longer exists.", "Schedule it again.")
     name = "The command of --stdin-from"
     return CommandOutput(
         _in_shell(command), name, may_be_empty=may_be_empty, stdin=DEVNULL, cwd=folder, env=_environment()

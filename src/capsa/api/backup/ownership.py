@@ -68,7 +68,10 @@ async def find_clash(connection: HomeConnection, folder: str, key: str) -> Refus
 def taken(key: str, what: str, apart: str) -> RefusedError:
     """Return the refusal of a key that is `what`; `apart` is a word that tells this folder from that one."""
     free = f"{part_of(apart.replace(SEPARATOR, '-')) if apart.strip('.') else 'other'}-{key}"
-    return RefusedError(f"{key} is {what}.", f"Add --as {quote(free)}; or --adopt, if this folder takes its place.")
+    return RefusedError(
+        f"{key} is {what}.",
+        f"Add --as {quote(free)} to use another name, or --adopt to continue the existing backup from this folder.",
+    )
 
 
 async def _sample(contents: Contents, key: str) -> list[VersionEntry]:

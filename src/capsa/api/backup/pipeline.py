@@ -97,7 +97,7 @@ class _Ending(Struct):
         summary.gone, summary.away, summary.changes = tally.gone, tuple(snapshot.away), tally.changes or {}
         if failed := snapshot.record(owns=True).failed:
             summary.failed = max(summary.failed, failed)
-            summary.failure = summary.failure or "A disk in it came or went meanwhile."
+            summary.failure = summary.failure or "A disk inside the folder was mounted or unmounted during the backup."
         return tally
 
     async def make_snapshot(self, tally: Tally) -> None:

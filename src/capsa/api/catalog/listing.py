@@ -40,7 +40,9 @@ async def spell_prefix(connection: HomeConnection, prefix: Spellings) -> str:
 def check_limit(limit: int) -> None:
     """Raise `UsageError` unless a page of a listing can have so many lines."""
     if not 1 <= limit <= LIMIT_MAX:
-        raise UsageError(f"A listing cannot have {limit} lines.", f"Give 1 to {LIMIT_MAX:,}, and go on at 'next'.")
+        raise UsageError(
+            f"A listing cannot have {limit} lines.", f"Give a limit from 1 to {LIMIT_MAX:,}, and continue at 'next'."
+        )
 
 
 async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, after: str, limit: int) -> Listing:

@@ -53,7 +53,7 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
             hint = f"Fetch it with 'capsa get -r {key}'; 'capsa ls {key}/' lists it."
             raise NotFoundError(f"{key} is a folder, not a file.", hint)
         if looks_like_cap(key):
-            raise UsageError("This is a cap, but a key is needed.", "Use caps with 'capsa get'.")
+            raise UsageError("This is a cap, but the path of a stored file is needed.", "Use caps with 'capsa get'.")
         raise nothing_under(key)
     return view
 
@@ -61,4 +61,4 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
 def refuse_caps(*keys: str) -> None:
     """Raise `UsageError` if a cap is given in place of a key, and do not repeat it: it is a secret."""
     if any(map(looks_like_cap, keys)):
-        raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
+        raise UsageError("This is a cap, but the path of a stored file is needed.", "'capsa ls' lists the paths.")

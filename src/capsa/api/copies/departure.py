@@ -92,7 +92,7 @@ def _refusal(readiness: Readiness, reply: LeaveReply) -> RefusedError:
     anyway = "Or leave with --now"
     if readiness is Readiness.NO_OTHERS:
         return RefusedError(
-            "No other node answers: nothing can be moved, and nobody would learn that this computer left.",
+            "No other node answers, so no data can be moved, and nobody would learn that this computer has left.",
             f"Try again when others are online. {anyway}: they learn it when they meet this node.",
         )
     if readiness is Readiness.ALONE:
@@ -103,7 +103,7 @@ def _refusal(readiness: Readiness, reply: LeaveReply) -> RefusedError:
             "maybe lose them.",
         )
     return RefusedError(
-        f"No other node takes {show_size(reply.stuck)} of what this one keeps for others.",
+        f"No other node accepts {show_size(reply.stuck)} of the data that this node holds for others.",
         f"Invite another person, or ask others for more space. {anyway}: there will be fewer copies than wanted.",
     )
 

@@ -110,7 +110,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
 
 def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
     if not rules:
-        return "Deleted files stay in the backup for good."
+        return "Deleted files stay in the backup permanently."
     kept = describe_rules(rules).replace("snapshots", "backups")
     return f"Deleted files stay for at least {bin_days} days, and longer in earlier backups. capsa keeps {kept}."
 
@@ -134,7 +134,9 @@ async def add_backup(connection: HomeConnection, folder: str) -> str:
             raise RefusedError(f"{path} is backed up already, as a part of {kept[around].key}.")
     others = (await list_backups(connection)).folders
     if any(one.state == "paused" and without_links(Path(one.target)) == real for one in others):
-        raise RefusedError(f"{path.name} is not back from your lost computer yet.", "Bring your folders back first.")
+        raise RefusedError(
+            f"{path.name} has not been restored from your lost computer yet.", "Bring your folders back first."
+        )
     taken = {one.key for one in others} | {one.key for one in kept_rules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
     key = await _free_key(connection, path, taken | albums)

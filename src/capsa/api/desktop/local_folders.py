@@ -36,7 +36,7 @@ def typed_folder(text: str) -> Path:
         text = text.strip().strip("'\"“”")
     text = unquote(text.removeprefix("file://")) if text.startswith("file:///") else text
     if "\0" in text or not f"{text}/".startswith(("/", "~/")) or not text:
-        raise UsageError("This is not the whole path of a folder.", "It begins with / or with ~/.")
+        raise UsageError("This is not the full path of a folder.", "Begin the path with / or ~/.")
     return absolute(local(text))
 
 

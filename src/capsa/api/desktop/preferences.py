@@ -81,7 +81,7 @@ async def change_preferences(connection: HomeConnection, new: NewPreferences) ->
     try:
         write_settings(connection.home.root, HomeSettings(capacity=new.capacity, limit_upload=limit))
     except NoSpaceError as error:  # just when less space for others is wanted
-        raise NoSpaceError(error.message, "The change holds until capsa starts again.") from None
+        raise NoSpaceError(error.message, "The change applies until capsa restarts.") from None
 
 
 def free_space(root: Path) -> int:

@@ -152,7 +152,7 @@ class Mirror:
         try:
             await before()
         except CapsaError as error:
-            message = f"No snapshot could be finished, so nothing was taken out of the view: {error.message}"
+            message = f"No snapshot could be created, so --mirror removed nothing: {error.message}"
             raise from_wire(error.kind, message, error.hint) from None
         gate = ReleaseGate(await NeededData.open(self._files.recorder.link, await self._files.catalog.contents()))
         waiting = set[str]()
@@ -166,7 +166,7 @@ class Mirror:
         """Count what goes in each folder, and yield what stays; in a `preview`, the others, too."""
         if len(self._unstored) >= UNSTORED_MAX:
             raise RefusedError(
-                "Too many files could not be stored: nothing was taken out of the view.",
+                "Too many files could not be stored, so --mirror removed nothing.",
                 "See why they failed, then run the command again.",
             )
         for mirror in self._mirrors:
@@ -200,7 +200,8 @@ class CopiesPendingError(UnreachableError):
     def __init__(self, files: int) -> None:
         stay = count_of(files, "deleted file stays", "deleted files stay")
         super().__init__(
-            f"{stay} in the view: the snapshots or new names that keep the content lack copies.",
+            f"{stay} listed, because the snapshots or new names that keep the content do not have all their copies "
+            "yet.",
             "Run 'capsa wait', and then this command again.",
         )
 
@@ -212,7 +213,8 @@ async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: s
         left -= len(share.gone)
         if left < 0:
             raise RefusedError(
-                f"More files vanished from {shown(mirror.folder.folder)} meanwhile: the rest stays.",
+                f"More files disappeared from {shown(mirror.folder.folder)} in the meantime, so the remaining files "
+                "were not removed.",
                 "Run the command again.",
             )
         waiting |= await find_waiting(gate, share.gone)
@@ -226,11 +228,11 @@ def _check(folder: StoredFolder, gone: int, files: int, limit: MirrorLimit) -> N
     name = shown(folder.folder)
     if gone > FEW and folder.is_empty:
         raise RefusedError(
-            f"{name} is empty, but {count_of(gone, 'file')} came from it: nothing was taken out of the view.",
+            f"{name} is empty, but {count_of(gone, 'file')} came from it, so --mirror removed nothing.",
             "Is its disk mounted? 'capsa rm -r' removes what is stored.",
         )
     if gone > limit.most(files):
         raise RefusedError(
-            f"{gone:,} of {count_of(files, 'file')} are no longer in {name}: nothing was taken out of the view.",
-            f"If they are to go, add --mirror-max {gone}.",
+            f"{gone:,} of {count_of(files, 'file')} are no longer in {name}, so --mirror removed nothing.",
+            f"To remove them, add --mirror-max {gone}.",
         )

@@ -164,7 +164,7 @@ async def restore(
     if recursive and not any_found:
         raise NotFoundError(
             f"No removed file{f' under {keys[0]}' if keys[0] else ''} can be restored.",
-            "See 'capsa bin list'. If a file's key is in use again, restore that file by itself, with --as.",
+            "See 'capsa bin list'. If a file's path is in use again, restore that file separately with --as.",
         )
 
 
@@ -204,13 +204,13 @@ async def restore_at(
     """
     before = at.timestamp() + 1 if isinstance(at, datetime) else parse_moment(at, connection.clock.now())
     if before is None:
-        raise UsageError(f"{at!r} is no day or time.", f"Write it like {EXAMPLES}.")
+        raise UsageError(f"{at!r} is not a day or a time.", f"Write it like {EXAMPLES}.")
     nodes = [NodeId(one.node) for one in await ask_peers(connection.link) if one.name == holder] if holder else []
     if holder and not nodes:
         raise NotFoundError(f"No computer is called {holder!r}.", "'capsa peers' lists them.")
     past, lacking = await read_past(connection.link, connection.owner(), before, nodes)
     for device in lacking:
-        what = "Its list of files of that time is on no computer that answers; an earlier one is used, if possible."
+        what = "No computer that answers has its catalog from that time. An earlier catalog is used if possible."
         error = UnreachableError(what, "Try again when more computers are on, or give another time.")
         yield FailedFile(f"computer {format_id(device)[:8]}", error)
     key, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
@@ -250,7 +250,7 @@ async def _check_may_remove_from(connection: HomeConnection, folder: str) -> Non
         raise UsageError("Added files are only removed from a named folder.", "Name one of your folders.")
     if backups := sorted(one for one in await find_backed_up(connection) if overlap(one, folder)):
         raise RefusedError(
-            f"Added files are not removed from {folder}, because the backup {backups[0]} follows a folder on a disk.",
+            f"Added files are not removed from {folder}, because the backup {backups[0]} mirrors a folder on a disk.",
             "Restore that folder with 'capsa restore --at WHEN --delete', or leave out --remove-added.",
         )
 

@@ -84,7 +84,7 @@ class Download:
 
     async def stream(self, out: Writable, span: tuple[int, int], progress: Progress) -> None:
         """Write a span of its bytes to `out`, in order. The digest of a whole file is checked after its last byte."""
-        check_is_file(self.root, "Fetch it by its key with 'capsa get -r'.")
+        check_is_file(self.root, "Fetch it by its path with 'capsa get -r'.")
         await self.reader.read(self.root, out, start=span[0], stop=span[1], progress=progress)
 
 
@@ -168,7 +168,9 @@ async def get_folder(
         contents = await connection.shown()
         selection = Selection(await contents.spelling(asked))
     if all_links and isinstance(contents, OthersContents):
-        raise RefusedError("Links in another member's folder may lead anywhere.", "Leave out --all-links.")
+        raise RefusedError(
+            "Links in another member's folder could point anywhere on your disk.", "Leave out --all-links."
+        )
     begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     rules = None if isinstance(contents, OthersContents) else AttributeRules(numeric_ids, privileged)

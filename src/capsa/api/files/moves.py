@@ -64,7 +64,7 @@ async def find_ends(contents: Contents, source: str, target: str) -> tuple[str, 
     Both are looked up in all their spellings, so that two spellings of one name are one key.
     """
     if not source or not target:
-        raise UsageError("A key is empty.", "Name a file or a folder.")
+        raise UsageError("A path is empty.", "Name a file or a folder.")
     refuse_caps(source, target)
     found = await contents.spelling(Selection.spellings(source))
     into = target.endswith(SEPARATOR) or not as_key(target)

@@ -40,7 +40,7 @@ class Removal:
         if version is not None and from_snapshots:
             raise UsageError("--from-snapshots removes all versions.", "Leave out --version.")
         if only_hidden and (from_snapshots or not recursive):
-            raise UsageError("--hidden is for folders, and leaves snapshots alone.", "Give it with -r.")
+            raise UsageError("--hidden applies only to folders, and does not change snapshots.", "Give it with -r.")
         self._only_hidden = only_hidden
         self._keys = [] if recursive else [spellings(key) for key in keys]
         self._prefixes = [Selection.spellings(key) for key in dict.fromkeys(keys)] if recursive else []

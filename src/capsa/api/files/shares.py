@@ -35,7 +35,7 @@ async def share(
     contents = await connection.shown()
     key = await contents.spelling(asked)
     if not key:
-        raise UsageError("Not everything can be shared at once.", "Name a file or a folder.")
+        raise UsageError("You cannot share all files at once.", "Name a file or a folder.")
     if await contents.is_folder(key):
         if folders:
             return SharedKey(key, await share_folder(connection, key, at), folder=True)

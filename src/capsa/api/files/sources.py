@@ -111,8 +111,8 @@ class PutSources(Struct, frozen=True):
             raise RefusedError(f"{shown(str(folder))} has only virtual files of the kernel.", "Leave it out.")
         if any(folder_id(each) in self.borders.homes for each in (real, *real.parents)):
             raise RefusedError(
-                f"{shown(str(folder))} belongs to a capsa home, which would grow while it is stored.",
-                "Leave it out: 'capsa kit' and the other nodes are its backup.",
+                f"{shown(str(folder))} is part of a capsa data directory, which would grow while it is being stored.",
+                "Exclude it. The recovery kit ('capsa kit') and the other nodes already protect it.",
             )
         mounted = frozenset(self.borders.mounted) - {device}  # a folder in one may be asked for by its name
         return replace(self.borders, mounted=mounted, device=device if self.one_file_system else self.borders.device)
@@ -170,9 +170,9 @@ def _check_same(one: str, other: str, key: str) -> None:
     """Raise `UsageError` unless one of both is missing, or they are the same."""
     found = {folder_id(Path(path)) for path in (one, other)} - {None}
     if len(found) > 1:
-        where = f"as {key}" if key else "under the same keys"
+        where = f"as {key}" if key else "under the same paths"
         if unicodedata.normalize("NFC", one) == unicodedata.normalize("NFC", other):
-            where += ": their names differ only in how Unicode writes them"
+            where += ": their names differ only in their Unicode normalization"
         raise UsageError(
             f"{shown(one)} and {shown(other)} would both be stored {where}.",
             "Put them one at a time, and name one of them with --as.",

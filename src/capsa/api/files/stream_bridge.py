@@ -27,7 +27,7 @@ async def arriving(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[Arriving
     try:
         yield stream, workers
     finally:
-        stream.end(ChangedError("The bytes did not arrive to the end.", "Send them again."))
+        stream.end(ChangedError("The data ended before it was complete.", "Send the data again."))
         feeding.cancel()
         await asyncio.wait([feeding])
         workers.close()

@@ -57,9 +57,9 @@ class Alarms:
                 await self.ask_node((now := loop.time()) - before)
                 before = now
             except CapsaError as error:
-                _log.info("the node did not say how it is: %s", error.message)
+                _log.info("the node did not report its status: %s", error.message)
             except Exception:  # noqa: BLE001 - the files of others matter more
-                _log.exception("problems could not be told")
+                _log.exception("alerts could not be sent")
             await asyncio.sleep(LOOK_S)
 
     async def ask_node(self, passed_s: float) -> None:
@@ -106,7 +106,7 @@ class Alarms:
             async with asyncio.timeout(self._command_s):
                 await process.communicate(msgspec.json.encode(facts) + b"\n")
         except TimeoutError:
-            _log.warning("%s took longer than %g seconds, and was ended", self._name, self._command_s)
+            _log.warning("%s took longer than %g seconds, and was stopped", self._name, self._command_s)
             return False
         finally:
             # After success, what it started may go on: `mail` leaves the delivery to a process in the background.

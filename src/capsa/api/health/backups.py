@@ -31,7 +31,7 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     """Return the findings on the folders of this computer. This blocks, but does not wait for a disk that hangs."""
     known, records, findings = kept_histories(home.root, now), read_records(home.root), []
     if known and not serving:
-        message = f"No node runs, so {count_of(len(known), 'folder is', 'folders are')} not kept."
+        message = f"No node is running, so {count_of(len(known), 'folder is', 'folders are')} not being backed up."
         findings.append(Finding("backup", Level.ERROR, message, "Start the node with 'capsa up'."))
     if not known and records.folders:
         findings += _check_settings(home)
@@ -46,7 +46,7 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
         if has_own_way(home) or (until <= max(now, *needed) and recall_keys(home)):
             until = math.inf
     if doors and until <= now:
-        remedy = "Run 'capsa unlock'; 'capsa help unlock' has ways that last."
+        remedy = "Run 'capsa unlock', or see 'capsa help unlock' for permanent options."
         findings.append(
             Finding("backup", Level.ERROR, f"Programs are refused by {doors}: the keys are locked.", remedy)
         )
@@ -73,7 +73,7 @@ def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked
             findings.append(Finding("backup", Level.WARNING, f"{problem}.", remedy))
         elif other.state == "paused" or (other.state == "stopped" and other.schedule):
             message = f"The backup of {other.key} from {other.computer} is {other.state}."
-            findings.append(Finding("backup", Level.WARNING, message, "'capsa resume' says how to go on."))
+            findings.append(Finding("backup", Level.WARNING, message, "Run 'capsa resume' to see how to continue."))
     return findings
 
 

@@ -34,7 +34,7 @@ async def logged_life(look: _Look, show: _Show | None = None) -> AsyncIterator[L
     try:
         yield life
     except asyncio.CancelledError as cancelled:
-        life.why = f"{cancelled.args[0]}." if cancelled.args else "The program that ran it ended it."
+        life.why = f"{cancelled.args[0]}." if cancelled.args else "The program that ran the node stopped it."
         raise
     except CapsaError as error:
         life.why = error.message
@@ -61,7 +61,9 @@ class Life:
             self._began = asyncio.get_running_loop().time()
             build, where = this_build(), f"listens on {', '.join(node.listen)}" if node.listen else "does not listen"
             keeps = f"up to {show_size(capacity)}" if capacity else "nothing"
-            text = f"capsa {build} started: node {format_id(node.node)[:ID_SHOWN]} {where}, keeps {keeps} for others."
+            text = (
+                f"capsa {build} started: node {format_id(node.node)[:ID_SHOWN]} {where}, and stores {keeps} for others."
+            )
             _log_entry(
                 Entry(text, {"version": str(build), "node": format_id(node.node), "listen": " ".join(node.listen)})
             )
@@ -77,7 +79,7 @@ class Life:
         """Log the end."""
         if self._began is not None:
             ran_s = asyncio.get_running_loop().time() - self._began
-            _log_entry(Entry(f"The node ended after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
+            _log_entry(Entry(f"The node stopped after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
 
 
 async def _log_events(look: _Look, show: _Show | None) -> None:
@@ -88,7 +90,7 @@ async def _log_events(look: _Look, show: _Show | None) -> None:
         try:
             seen = await look()
         except Exception:  # noqa: BLE001 - such as a disk that cannot be asked: it may answer later
-            _log.debug("could not look at the node", exc_info=True)
+            _log.debug("could not read the node's status", exc_info=True)
             continue
         for entry in [] if seen is None else events.read(seen, asyncio.get_running_loop().time()):
             _log_entry(entry)

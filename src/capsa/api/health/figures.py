@@ -205,4 +205,6 @@ async def check_room(connection: HomeConnection, size: int) -> None:
     status = await ask_status(connection.link)
     disk = await connection.workers.run(Lane.READ, os.statvfs, connection.home.root)
     if status.full or size > disk.f_bavail * disk.f_frsize:
-        raise NoSpaceError("The disk of this computer has no room for this file.", "Free space, then try again.")
+        raise NoSpaceError(
+            "This computer does not have enough disk space for this file.", "Free space, then try again."
+        )

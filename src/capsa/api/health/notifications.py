@@ -69,7 +69,7 @@ async def look_in_process(root: Path, program: str, passed_s: float) -> None:
 def notification(program: str, alarm: Alarm) -> list[str]:
     """Return the command that shows an alarm. A problem stays on the screen until it is clicked, where that can be."""
     is_over, text = alarm.event is AlarmEvent.OVER, plain_message(" ".join(alarm.message.split()))[:_LENGTH_MAX]
-    title = "capsa: this problem is over" if is_over else "Open capsa: your files need you"
+    title = "capsa: a problem is resolved" if is_over else "capsa: your files need attention"
     return _command(program, title, text, "low" if is_over else "critical")
 
 

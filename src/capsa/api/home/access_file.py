@@ -25,4 +25,4 @@ def read_access_keys(root: Path) -> list[AccessKey]:
     except OSError as error:
         raise from_os_error(error, f"{path} cannot be read") from None
     except ValueError:
-        raise HomeError(f"{path} is damaged.", "Remove it, and make the keys for programs again.") from None
+        raise HomeError(f"{path} is damaged.", "Remove the file, and create the access keys again.") from None

@@ -24,7 +24,7 @@ async def adjust_node(
     value out of range, and `UnknownKindError` if the node is too old; nothing is changed then.
     """
     if capacity is not None and not 0 <= capacity <= SIZE_MAX:
-        raise UsageError("This space for others is out of range.", "Give 0, or a size that a disk can have.")
+        raise UsageError("This amount of space for others is out of range.", "Give 0, or a size that a disk can have.")
     if limit_upload is not None:
         check_rate_limit(limit_upload)
     if pause_seconds is not None and not 0 <= pause_seconds <= PAUSE_SECONDS_MAX:

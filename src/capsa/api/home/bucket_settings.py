@@ -86,7 +86,9 @@ def parse_credentials(data: bytes) -> Credentials:
         elif (match := _LINE.fullmatch(line)) and (field := _FIELDS.get(re.sub("^aws|[_ ]", "", match[1].lower()))):
             profiles.setdefault(profile, {})[field] = match[2]
     if len(profiles) > 1 and "default" not in profiles:
-        raise UsageError(f"{what} has several profiles, and none is [default].", "Give capsa a file of its own.")
+        raise UsageError(
+            f"{what} has several profiles, and none is [default].", "Give capsa a separate credentials file."
+        )
     found = profiles.get("default") or next(iter(profiles.values()), {})
     for field, name in (("key_id", "aws_access_key_id"), ("secret", "aws_secret_access_key")):
         if not found.get(field):

@@ -191,7 +191,7 @@ async def _join_patiently(home: Home) -> tuple[Session, Greeted]:
     async for _ in attempts(START_SECONDS):
         if (joined := await join_node(home)) is not None:
             return joined
-    raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "End it, then try again.")
+    raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "Stop that process, then try again.")
 
 
 async def _settled(link: HomeLink, facts: Greeted, settle: float) -> Greeted:

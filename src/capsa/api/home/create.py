@@ -52,9 +52,9 @@ _STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
 """Another member may know what one that refuses does not know yet."""
 _COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
-_FALLEN_BACK: Final = "The newest list of files from {} is not available; the last complete one is used."
-_UNREADABLE: Final = "The list of files from {} is not available now; try again when more nodes are online."
-_BEHIND: Final = "No member that answered has the newest list of files from {}; try again when more are online."
+_FALLEN_BACK: Final = "The newest catalog from {} is not available, so the last complete catalog is used."
+_UNREADABLE: Final = "The catalog from {} is not available now; try again when more nodes are online."
+_BEHIND: Final = "No member that answered has the newest catalog from {}; try again when more are online."
 
 
 def create_home(
@@ -157,7 +157,7 @@ def _ids(home: Home) -> tuple[str, str, str, str]:
 def check_is_free(root: Path) -> None:
     """Raise `RefusedError` if a home is there already."""
     if Home.exists(root):
-        raise RefusedError(f"There is already a home in {root}.", "Choose another folder with --home.")
+        raise RefusedError(f"There is already a data directory in {root}.", "Choose another folder with --home.")
 
 
 def read_invite(text: str) -> Invite:
@@ -210,7 +210,7 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
         return False
     home = Home.open(root)
     if (home.owner, home.network) != (owner.owner, card.network):
-        raise RefusedError(f"There is already another home in {root}.", "Choose another folder with --home.")
+        raise RefusedError(f"There is already another data directory in {root}.", "Choose another folder with --home.")
     return True
 
 

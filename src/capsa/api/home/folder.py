@@ -57,7 +57,9 @@ _NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.
 _NUMBER_SIZE_MAX = 20
 _PATH_SIZE_MAX = 480
 """Bytes. SQLite opens nothing whose whole path, with the name of a database and what it adds, is longer than 512."""
-_RESTORE = "Restore the file from a backup of this home, or make a new home with the recovery words."
+_RESTORE = (
+    "Restore the file from a backup of this data directory, or create a new data directory with the recovery words."
+)
 _READ: Final = ("home.json", "papers", "keys")
 """What is only read once it is made: careful people take the permission to write it away."""
 _WRITTEN: Final = ("lock", "control.sock", "state.db", "state.db-wal", "state.db-shm", "store")
@@ -114,7 +116,9 @@ class Home(Struct, frozen=True):
             _make_private(root)
             with folder_locked(root, fcntl.LOCK_EX):  # two who make one home must not mix their keys
                 if cls.exists(root):
-                    raise RefusedError(f"There is already a home in {root}.", "Choose another folder with --home.")
+                    raise RefusedError(
+                        f"There is already a data directory in {root}.", "Choose another folder with --home."
+                    )
                 make_folder(root / "keys")
                 make_folder(root / "store")
                 write_file(root / "keys" / "device", to_base32(new.device_seed).encode())
@@ -128,7 +132,7 @@ class Home(Struct, frozen=True):
                     f"The disk is full, and {root} cannot be created.", "Free some space, or use --home."
                 ) from None
             raise HomeError(
-                f"The home {root} cannot be created: {error.strerror}.", "Choose another with --home."
+                f"The data directory {root} cannot be created: {error.strerror}.", "Choose another with --home."
             ) from None
         return cls(root, new.network, owner.owner, device.node, new.name)
 
@@ -147,7 +151,9 @@ class Home(Struct, frozen=True):
         facts = _read_json(root, "home.json")
         try:
             if int(facts["format"]) > FORMAT:
-                raise HomeError(f"The home {root} was made by a newer capsa.", "Update capsa on this computer.")
+                raise HomeError(
+                    f"The data directory {root} was made by a newer capsa.", "Update capsa on this computer."
+                )
             return cls(
                 root,
                 NetworkId(parse_id(facts["network"])),
@@ -157,7 +163,7 @@ class Home(Struct, frozen=True):
             )
         except (AttributeError, KeyError, TypeError, ValueError, UsageError):
             raise HomeError(
-                f"The home {root} is damaged: home.json cannot be read.", "Restore it from a backup."
+                f"The data directory {root} is damaged: home.json cannot be read.", "Restore it from a backup."
             ) from None
 
     @property
@@ -171,7 +177,8 @@ class Home(Struct, frozen=True):
             return decode(Credentials, _read(self.root, "papers"), size_max=_FILE_SIZE_MAX)
         except (OSError, FormatError):
             raise HomeError(
-                f"The home {self.root} is damaged: its file 'papers' cannot be read.", "Restore it from a backup."
+                f"The data directory {self.root} is damaged: its file 'papers' cannot be read.",
+                "Restore it from a backup.",
             ) from None
 
     def device(self) -> DeviceKey:
@@ -246,7 +253,7 @@ class Home(Struct, frozen=True):
             if error.errno != errno.EROFS:
                 raise
             raise DiskError(
-                f"The disk of the home {self.root} is mounted read-only.",
+                f"The disk of the data directory {self.root} is mounted read-only.",
                 "Mount it for writing again. The system log shows whether the disk failed.",
             ) from None
         try:
@@ -255,15 +262,16 @@ class Home(Struct, frozen=True):
             except OSError as error:
                 if error.errno in _NO_LOCKS:
                     raise HomeError(
-                        f"The disk of the home {self.root} cannot lock files, so two nodes could damage the home.",
-                        "Move the home to a disk of this computer.",
+                        f"The disk of the data directory {self.root} cannot lock files, so two nodes could damage the "
+                        "data directory.",
+                        "Move the data directory to a disk of this computer.",
                     ) from None
                 if not isinstance(error, BlockingIOError):
                     raise
                 holder = _read_number(descriptor)
                 who = f"process {holder}" if holder else "another process"
-                hint = "Wait until it ends. 'capsa stop' ends a node; a mount ends by Ctrl-C, or when it is unmounted."
-                raise HomeInUseError(f"The home {self.root} is in use by {who}.", hint) from None
+                hint = "Wait until it exits. 'capsa stop' stops a node, and Ctrl-C or unmounting stops a mount."
+                raise HomeInUseError(f"The data directory {self.root} is in use by {who}.", hint) from None
             check_access(self.root)
             _write_number(descriptor, os.getpid())
             self._forget_draft()
@@ -279,13 +287,13 @@ def expand_tilde(path: str) -> Path:
     try:
         return Path(path).expanduser()
     except RuntimeError:
-        raise UsageError(f"{path} names the home folder of an unknown user.", "Write ~/ for your own.") from None
+        raise UsageError(f"{path} refers to the home directory of an unknown user.", "Write ~/ for your own.") from None
 
 
 def home_folder(home: str | os.PathLike[str] | None) -> Path:
     """Return the folder given, else the one in `CAPSA_HOME`, else the platform's place for data; absolute."""
     if home == "":  # a variable that is not set: the default home is not meant
-        raise UsageError("The name of the home is empty.", "Name a folder, or give None for the usual one.")
+        raise UsageError("The name of the data directory is empty.", "Name a folder, or give None for the default.")
     named = os.fspath(home) if home is not None else os.environ.get("CAPSA_HOME")
     if named:
         return expand_tilde(with_tilde(named)).absolute()
@@ -299,12 +307,14 @@ def _check_path(root: Path) -> None:
     path, hint = os.fsencode(root), "Choose another with --home."
     if len(path) > _PATH_SIZE_MAX:
         raise HomeError(
-            f"The path {root} is too long for a home: it has {len(path)} bytes, and {_PATH_SIZE_MAX} are allowed.", hint
+            f"The path {root} is too long for a data directory: it has {len(path)} bytes, and {_PATH_SIZE_MAX} are "
+            "allowed.",
+            hint,
         )
     try:
         path.decode()
     except UnicodeDecodeError:
-        raise HomeError(f"The path {root} is not UTF-8, so it cannot be a home.", hint) from None
+        raise HomeError(f"The path {root} is not UTF-8, so it cannot be a data directory.", hint) from None
 
 
 def _make_private(root: Path) -> None:
@@ -356,12 +366,16 @@ def _read_json(root: Path, name: str) -> dict[str, Any]:
     try:
         value = json.loads(_read(root, name))
     except FileNotFoundError:
-        hint = "Make one with 'capsa init', 'capsa join' or 'capsa recover', or name another with --home."
-        raise HomeError(f"There is no home in {root}.", hint) from None
+        hint = "Create one with 'capsa init', 'capsa join' or 'capsa recover', or select another with --home."
+        raise HomeError(f"There is no data directory in {root}.", hint) from None
     except (OSError, ValueError):
-        raise HomeError(f"The home {root} is damaged: {name} cannot be read.", "Restore it from a backup.") from None
+        raise HomeError(
+            f"The data directory {root} is damaged: {name} cannot be read.", "Restore it from a backup."
+        ) from None
     if not isinstance(value, dict):
-        raise HomeError(f"The home {root} is damaged: {name} is not a JSON object.", "Restore it from a backup.")
+        raise HomeError(
+            f"The data directory {root} is damaged: {name} is not a JSON object.", "Restore it from a backup."
+        )
     return value
 
 
@@ -369,7 +383,9 @@ def _read_secret(root: Path, name: str, size: int) -> bytes:
     try:
         return _exactly(from_base32(_read(root, name).decode().strip()), size)
     except (OSError, ValueError):
-        raise HomeError(f"The key file {name} of this home cannot be read.", "Restore it from a backup.") from None
+        raise HomeError(
+            f"The key file {name} of this data directory cannot be read.", "Restore it from a backup."
+        ) from None
 
 
 def _exactly(data: bytes, size: int) -> bytes:

@@ -132,8 +132,9 @@ def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | No
         if (home.root / FOLDER).exists():  # on its disk, the node would seem to have lost everything
             read_settings(home.root)
             raise HomeError(
-                "This home's store is in a bucket, but capsa.toml does not name it.",
-                "Name it again with 'capsa up --store'. To begin anew on this disk, delete the home's store/.",
+                "This data directory's store is in a bucket, but capsa.toml does not name it.",
+                "Name the bucket again with 'capsa up --store'. To start with an empty store on this disk, delete "
+                "store/ in the data directory.",
             )
         return None
     from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none

@@ -53,7 +53,7 @@ def doubt_about(target: Path, root: Path) -> str:
 
     path, home = without_links(target), without_links(users_home())
     if is_delicate(str(path), str(home), str(without_links(root))):
-        return f"{target} may hold programs or secrets, so capsa does not choose it by itself"
+        return f"{target} may contain programs or secrets, so capsa does not choose it automatically"
     if not path.is_relative_to(home) and not os.path.isdir(path.parent):  # noqa: PTH112 - it never raises
         return f"There is no folder {target.parent} here; its disk may not be mounted"
     return ""

@@ -38,7 +38,9 @@ def writable_copy(home: Home) -> Iterator[Home]:
                 (root / name).symlink_to(home.root / name)
             yield replace(home, root=root)
     except OSError as error:
-        raise from_os_error(error, f"The home {home.root} cannot be read without space for temporary files") from None
+        raise from_os_error(
+            error, f"The data directory {home.root} cannot be read without space for temporary files"
+        ) from None
 
 
 def borrow_files(home: Path, copy: Path, store: str, databases: Sequence[str]) -> None:

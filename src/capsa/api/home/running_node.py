@@ -75,9 +75,7 @@ async def join_node(home: Home, on_silent: OnSilent = lambda _: None) -> tuple[S
         silence.cancel()
     if not isinstance(reply.body, Greeted):
         session.abort()
-        raise ProtocolError(
-            "The home's node sent an unexpected answer.", "Restart the node with this version of capsa."
-        )
+        raise ProtocolError("The node sent an unexpected answer.", "Restart the node with this version of capsa.")
     session.channel.agree(large=reply.body.large)
     return session, reply.body
 
@@ -100,7 +98,7 @@ async def has_node(home: Home) -> bool:
 
 def no_node() -> RefusedError:
     """Return the error of a command that needs a running node."""
-    return RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
+    return RefusedError("The node is not running.", "Start it with 'capsa up'.")
 
 
 async def attempts(seconds: float | None, pause: float = RETRY_SECONDS, pause_max: float = 0.0) -> AsyncIterator[bool]:
@@ -122,7 +120,7 @@ def _silent(home: Home) -> HomeInUseError:
     who = f"The node of {home.root}{f', process {process},' if process else ''}"
     if process and _is_stopped(process):
         return HomeInUseError(f"{who} is suspended.", f"Resume it with 'kill -CONT {process}'.")
-    return HomeInUseError(f"{who} does not answer.", "Wait until it is less busy, or end it and try again.")
+    return HomeInUseError(f"{who} does not answer.", "Wait until it is less busy, or stop it and try again.")
 
 
 def _is_stopped(process: int) -> bool:
@@ -185,7 +183,7 @@ async def _join_starting(home: Home, on_silent: OnSilent) -> Session | None:
         if not home.is_held():
             return None
     raise HomeInUseError(
-        f"Process {home.holder} uses {home.root} and does not answer.", "Wait until it has started or ended."
+        f"Process {home.holder} uses {home.root} and does not answer.", "Wait until it has started or stopped."
     )
 
 
@@ -200,8 +198,8 @@ async def _ask(home: Home, session: Session, *, again: bool) -> None:
         raise _unfinished(home) from None
     except UnknownKindError:
         raise RefusedError(
-            "The running node is of an older version, which this command cannot end.",
-            f"End it with Ctrl-C where it runs, or with 'kill {home.holder}'.",
+            "The running node is an older version, which this command cannot stop.",
+            f"Stop it with Ctrl-C in its terminal, or with 'kill {home.holder}'.",
         ) from None
     finally:
         session.abort()
@@ -209,6 +207,6 @@ async def _ask(home: Home, session: Session, *, again: bool) -> None:
 
 def _unfinished(home: Home) -> HomeInUseError:
     return HomeInUseError(
-        f"The node of {home.root}, process {home.holder}, has not ended within {END_SECONDS:g} seconds.",
+        f"The node of {home.root}, process {home.holder}, has not stopped within {END_SECONDS:g} seconds.",
         "Its disk may be slow: wait, then try again.",
     )

@@ -81,12 +81,12 @@ def parse_folders(value: object, path: Path) -> tuple[FolderRule, ...]:
             f"keep in {path} is not a list of folders.", 'Write [[keep]], and below it folder = "~/Photos".'
         )
     if len(value) > FOLDERS_MAX:
-        raise UsageError(f"{path} has more than {FOLDERS_MAX} folders to keep.", "Keep a folder above them.")
+        raise UsageError(f"{path} has more than {FOLDERS_MAX} scheduled backups.", "Back up a parent folder instead.")
     rules = tuple(_rule(table, path) for table in value)
     for one, next_one in pairwise(sorted(f"{rule.key}/" for rule in rules)):
         if next_one.startswith(one):
             raise UsageError(
-                f"{path} keeps two folders under the key {one[:-1]!r}.", "Give each a key of its own: key = …"
+                f"{path} backs up two folders under the name {one[:-1]!r}.", "Give each folder its own name: key = …"
             )
     return rules
 
@@ -151,7 +151,11 @@ def _duration(seconds: int) -> str:
 
 def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
     check_names(
-        table, _EXAMPLES, f"[[keep]] in {path} has the unknown setting", "A folder has", " Others stand above it."
+        table,
+        _EXAMPLES,
+        f"[[keep]] in {path} has the unknown setting",
+        "A folder has",
+        " Other settings belong above the first [[keep]].",
     )
     folder, exclude = table.get("folder"), table.get("exclude", [])
     if not isinstance(folder, str) or "\0" in folder or not folder.startswith(("/", "~")):

@@ -88,8 +88,8 @@ ABOUT: Final = {
         "# forwarded port; [] means none",
         '["tcp://home.example.net:4747"]',
     ),
-    "capacity": ('most space for files of others: bytes, or a size such as "200GB"; 0 means none', '"200GB"'),
-    "zone": ("a place that may fail as a whole, such as a house", '"attic"'),
+    "capacity": ('disk space for other members\' files: bytes, or a size such as "200GB"; 0 means none', '"200GB"'),
+    "zone": ("the failure domain of this computer, such as its building", '"attic"'),
     "store": ("bucket and prefix that hold the stored blocks, in place of this disk", '"s3://bucket/prefix"'),
     "store_endpoint": ("address of the bucket's service, unless that is Amazon", '"https://s3.example.net"'),
     "store_region": ("region of the bucket", '"eu-central-1"'),
@@ -97,21 +97,21 @@ ABOUT: Final = {
         "file with the bucket's access key; without it, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
         '"/etc/capsa/bucket-key"',
     ),
-    "store_budget": ("most data a month that checking the bucket and freeing space there may transfer", '"50GB"'),
-    "store_requests": ("most requests a month for the same", "100000"),
+    "store_budget": ("monthly transfer limit for checking the bucket and freeing space in it", '"50GB"'),
+    "store_requests": ("monthly request limit for checking the bucket and freeing space in it", "100000"),
     "segment_size": ("size of the files that hold the stored blocks; smaller ones suit a small disk", '"8MiB"'),
-    "preallocation": ("disk space that such a file reserves before it is needed; 0 means none", '"1MiB"'),
-    "care_rate": ("most data to read and write per second while freeing disk space", '"20MB"'),
-    "scrub": ("time in which everything stored here is read once, to find damage", '"30d"'),
-    "repair_after": ("time without an answer after which a node's copies are made on other nodes", '"12h"'),
-    "repair_share": ("most of the time that making lost copies again may use the network", '"20%"'),
+    "preallocation": ("disk space that such a file preallocates; 0 means none", '"1MiB"'),
+    "care_rate": ("limit on the data read and written per second while freeing disk space", '"20MB"'),
+    "scrub": ("period in which all data stored here is read once (scrubbed), to find damage", '"30d"'),
+    "repair_after": ("how long a node may be offline before its copies are replaced on other nodes", '"12h"'),
+    "repair_share": ("largest share of the time during which repairs may use the network", '"20%"'),
     "owner_limit": (
         'most space for files of one other owner: a size, or a share of the capacity such as "25%"; "fair" means that\n'
         "# heavy users get no more once space is scarce",
         '"100GB"',
     ),
     "bin_days": (
-        "days for which removed files of all members stay here, as their way back after a theft or a mistake",
+        "days for which all members' removed files stay here, so that they can be restored after a theft or a mistake",
         "30",
     ),
     "target_days": ("days after which a target that was not updated, such as a disk in a drawer, is overdue", "14"),
@@ -125,19 +125,25 @@ ABOUT: Final = {
         "# memory; 0 means none",
         "32",
     ),
-    "limit_upload": ("most data a second to send to other nodes; 0 means no limit", '"2MB"'),
-    "limit_download": ("most data a second to receive from other nodes; 0 means no limit", '"50Mbit"'),
-    "lan": ("whether to find members in the local network, and to be found there, without an address", "true"),
-    "map_port": ("whether the router that is there when this is first set forwards the port for nodes", "true"),
-    "public_host": ("name that follows the router's address (dynamic DNS), to tell others", '"home.example.net"'),
-    "http": ('where this computer\'s programs and browsers find the node, or "off"', '"127.0.0.1:4748"'),
-    "http_hosts": ("names of web servers that pass requests on to it, and encrypt them", '["files.example.net"]'),
-    "s3": ('where programs that speak S3 find the node, or "off"', '"127.0.0.1:4750"'),
-    "dav": ('where file managers and phones find the node by WebDAV, or "off"', '"127.0.0.1:4751"'),
+    "limit_upload": ("upload bandwidth limit per second; 0 means no limit", '"2MB"'),
+    "limit_download": ("download bandwidth limit per second; 0 means no limit", '"50Mbit"'),
+    "lan": ("whether to discover members on the local network, and to be discoverable there", "true"),
+    "map_port": (
+        "whether to ask the router to forward the port; applies only to the router in use when this is first set",
+        "true",
+    ),
+    "public_host": ("dynamic DNS name of the router, which is advertised to other nodes", '"home.example.net"'),
+    "http": ('address of the web UI and the HTTP API, or "off"', '"127.0.0.1:4748"'),
+    "http_hosts": (
+        "host names of reverse proxies that forward requests to that address and add TLS",
+        '["files.example.net"]',
+    ),
+    "s3": ('address of the S3 API, or "off"', '"127.0.0.1:4750"'),
+    "dav": ('address of the WebDAV server, or "off"', '"127.0.0.1:4751"'),
     "log": ('how the log is written: "text", or "json" for programs', '"json"'),
     "log_file": ('file to write a log to, besides stderr; "none" means no file', '"/var/log/capsa.log"'),
-    "log_size": ("size at which a new log file begins", '"10MB"'),
-    "log_files": ("how many such files are kept", "5"),
+    "log_size": ("size at which the log file is rotated", '"10MB"'),
+    "log_files": ("how many log files are kept", "5"),
     "tls_certificate": (
         "certificate (PEM) that this node shows at its wss://, https:// and grpcs:// addresses",
         '"/etc/capsa/cert.pem"',
@@ -147,16 +153,16 @@ ABOUT: Final = {
         "certificates (PEM) to trust at wss://, https:// and grpcs:// addresses, besides the system's",
         '"/etc/capsa/ca.pem"',
     ),
-    "on_problem": ("command that is run when something is wrong, and when it is over", '["/home/ann/bin/tell-me"]'),
+    "on_problem": ("command to run when a problem begins, and when it is resolved", '["/home/ann/bin/tell-me"]'),
     "notify": ("whether problems are shown on the desktop; by default once 'capsa web' was used", "false"),
     "passphrase_file": ("file with the passphrase, for scheduled backups and drills", '"/media/key/passphrase"'),
-    "drill": ("most data of your files that the monthly drill fetches from others; 0 means no drill", '"200MB"'),
+    "drill": ("limit on the data that the monthly drill (test restore) fetches; 0 means no drill", '"200MB"'),
     "keep": (
-        "folders that this node keeps by itself; or write a [[keep]] table for each, at the end of this file",
+        "scheduled backups; or write a [[keep]] table for each, at the end of this file",
         '[{ folder = "~/Photos", every = "1d" }]',
     ),
     "forget": (
-        "which snapshots of these folders to keep; without it, all",
+        "which snapshots of scheduled backups to keep; by default all",
         "{ keep_daily = 30, keep_monthly = 12 }",
     ),
 }
@@ -391,7 +397,7 @@ def _hint_on(text: str, error: str) -> str:
 def check_relay(connections: int) -> int:
     """Return how many connections a node passes on at once; raises `UsageError` if it is out of range."""
     if not 0 <= connections <= _RELAY_MAX:
-        raise UsageError(f"A node cannot pass on {connections} connections.", f"Give 0 to {_RELAY_MAX:,}.")
+        raise UsageError(f"A node cannot relay {connections} connections.", f"Give 0 to {_RELAY_MAX:,}.")
     return connections
 
 
@@ -468,7 +474,7 @@ class _Setting(Struct, frozen=True):
     def _packs(self) -> object:
         if isinstance(self.value, bool):
             return "yes" if self.value else "no"
-        return self._expect(self.value in ("auto", "yes", "no"), "is none of auto, yes and no")
+        return self._expect(self.value in ("auto", "yes", "no"), "is not auto, yes or no")
 
     def _text(self) -> str:
         if not isinstance(self.value, str):

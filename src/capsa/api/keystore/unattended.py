@@ -25,7 +25,7 @@ from capsa.stores.ownership import write_file
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
-MEANING: Final = "Anyone who can read that file and this home can read and remove all your files."
+MEANING: Final = "Anyone who can read that file and the data directory can read and remove all your files."
 WAYS: Final = (
     "Run 'capsa unlock --unattended --passphrase-file FILE' or, on a desktop, 'capsa unlock --keychain'; or give the "
     f"node's service the systemd credential {CREDENTIAL}."
@@ -69,7 +69,7 @@ async def open_unattended(connection: HomeConnection) -> OwnerKeys:
         try:
             return await _FileUnlocker(path)(home, connection.link)
         except CapsaError as error:
-            locked = StaleFileError(f"{path} does not open the keys: {error.message}")
+            locked = StaleFileError(f"{path} does not unlock the keys: {error.message}")
     if (entropy := await asyncio.to_thread(recall_keys, home)) is None:
         raise locked
     return OwnerKeys.from_entropy(entropy)
@@ -114,7 +114,7 @@ async def can_open_unattended(connection: HomeConnection) -> bool:
 async def check_unattended(connection: HomeConnection) -> None:
     """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
     if not await can_open_unattended(connection):
-        raise NoWayError("The node would find the keys locked, so nothing is scheduled.", WAYS)
+        raise NoWayError("The backup was not scheduled, because the node would find the keys locked.", WAYS)
 
 
 class NoWayError(LockedError):
@@ -129,7 +129,7 @@ async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None
     if file is not None:
         path = absolute(file)
         if not isinstance(home.keystore(), SealedKeystore):
-            raise UsageError("The keys have no passphrase, so the node needs no file to open them.")
+            raise UsageError("The keys have no passphrase, so the node needs no file to unlock them.")
         if not path.is_file():
             raise UsageError(f"{path} is missing, or is not a regular file.", "Write the passphrase into a file first.")
         if path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):

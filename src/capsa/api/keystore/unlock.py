@@ -41,7 +41,7 @@ OPEN_SECONDS_MAX: Final = KEYS_SECONDS_MAX
 
 def only_unlocked() -> str:
     """Be the passphrase of a program that may use keys only while the home's node keeps them open."""
-    raise LockedError("The keys of this home are locked.", "Give the passphrase, or run 'capsa unlock'.")
+    raise LockedError("The keys are locked.", "Give the passphrase, or run 'capsa unlock'.")
 
 
 class Unlocker:
@@ -105,7 +105,7 @@ async def unlock_home(
         return KeysState(passphrase=False, unlocked=True)
     if not connection.facts.serving:
         raise RefusedError(
-            "No node runs in this home, and only a node can keep the keys unlocked.",
+            "The node is not running, and only a running node can keep the keys unlocked.",
             "Start one with 'capsa up', then run 'capsa unlock' again.",
         )
     entropy = await unlocker.reveal(home)  # not from the node: only the passphrase can make the keys stay longer

@@ -63,4 +63,4 @@ async def rename_computer(connection: HomeConnection, name: str) -> None:
 
 
 def _not_taken() -> RefusedError:
-    return RefusedError("The network did not take this change.", "Wait until you are a member, then try again.")
+    return RefusedError("The network did not accept this change.", "Wait until you are a member, then try again.")

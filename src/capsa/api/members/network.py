@@ -77,7 +77,8 @@ async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitat
     """Sign an invite for one person, and return it with the card that it holds; `RefusedError` for a non-member."""
     if not connection.facts.admitted:
         raise RefusedError(
-            "This home is not a member yet, so it cannot invite.", "Keep 'capsa up' running until a member accepts it."
+            "This computer is not a member yet, so it cannot invite.",
+            "Keep 'capsa up' running until a member accepts it.",
         )
     card = await make_contact_card(connection)
     now, one_time = int(connection.clock.now()), connection.entropy.take(_SEED_SIZE)

@@ -76,8 +76,8 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
     if devices[old].state == "alive":
         raise RefusedError(
             f"{_called(old, roster)} still answers, so it was not replaced.",
-            f"If it was stolen, run 'capsa revoke {_short(old)} --stolen'; else switch it off. Then run 'capsa recover "
-            f"--replaces {_short(old)}'.",
+            f"If it was stolen, run 'capsa revoke {_short(old)} --stolen'; otherwise switch it off. Then run 'capsa "
+            f"recover --replaces {_short(old)}'.",
         )
     if heard.others and not heard.answered:
         raise UnreachableError("No member answers, so nothing was replaced.", "Try again when one is online.")

@@ -105,7 +105,9 @@ async def revoke(
     may not, and as `rotate`.
     """
     if lose is not None and (now or stolen):
-        raise UsageError("To revoke at once, capsa cannot look for last copies first.", "Ask for one of the two.")
+        raise UsageError(
+            "capsa cannot both revoke immediately and look for last copies first.", "Choose one of the two."
+        )
     roster = await read_roster(connection.link, connection.home.network)
     lines = await ask_peers(connection.link)
     peers, entries = {peer.node: peer for peer in lines}, list_members(roster, revoked=True)
@@ -133,7 +135,8 @@ async def revoke(
     found = await _describe(connection, roster, plan, entries, peers)
     if shown is not None and {one.node for one in found.devices}.difference(shown):
         raise RefusedError(
-            "The network changed meanwhile, and more members would leave.", "Look again at what this does."
+            "The network has changed in the meantime, and more members would be revoked.",
+            "Review the consequences again.",
         )
     if stolen and not found.device:
         raise UsageError("Only a device can be stolen.", "Name one of yours: 'capsa members' lists them.")
@@ -218,7 +221,7 @@ def _ambiguous(
                 name = device_of(device, peers, 0.0).name
                 meanings.append(f"{format_id(device.node)[:ID_SHOWN]} ({entry.name}'s device {name})")
     return UsageError(
-        f"{word!r} has several meanings.",
+        f"{word!r} matches several members or devices.",
         f"Give the id of the one that you mean, as 'capsa members' shows it: {', '.join(meanings)}.",
     )
 

@@ -65,7 +65,7 @@ async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotatio
     network, link = connection.home.network, connection.link
     if not connection.facts.admitted:
         raise RefusedError(
-            "This home is not a member yet, so it cannot change the network's secret.",
+            "This computer is not a member yet, so it cannot change the network's secret.",
             "Keep 'capsa up' running until a member accepts it.",
         )
     statements = {digest(signed): signed for signed in await read_statements(link)}
@@ -99,7 +99,7 @@ def _check_bounds(connection: HomeConnection, roster: Roster, order: SecretOrder
     owner = connection.home.owner
     if owner not in roster.leaders and order.changes.get(owner, 0) >= OWNER_CHANGES_MAX:
         raise RefusedError(
-            f"You have changed the network's secret {OWNER_CHANGES_MAX} times, as often as a member can.",
+            f"You have changed the network's secret {OWNER_CHANGES_MAX} times, which is the limit for one member.",
             "Ask another member to run 'capsa rotate'.",
         )
     if order.newest[0] >= _NUMBER_MAX:

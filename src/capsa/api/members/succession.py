@@ -64,7 +64,7 @@ async def name_successor(connection: HomeConnection, name: str | None) -> Succes
     """
     roster, me = await read_roster(connection.link, connection.home.network), connection.home.owner
     if roster.leader != me:
-        raise RefusedError(f"Only {_called(roster, roster.leader)}, who leads the network, can name who follows.")
+        raise RefusedError(f"Only the network's leader, {_called(roster, roster.leader)}, can name who may take over.")
     follower = None if name is None else _find_member(roster, name)
     if follower == me:
         raise UsageError("You lead the network already.", "Name another member.")
@@ -107,7 +107,7 @@ def check_follower(roster: Roster, me: OwnerId) -> None:
         return
     leader = _called(roster, roster.leader)
     named = "nobody" if follower is None else _called(roster, follower)
-    raise RefusedError(f"You cannot take over: {leader} leads the network, and named {named} to follow.")
+    raise RefusedError(f"You cannot take over: {leader} leads the network, and has allowed {named} to take over.")
 
 
 def _takeover(connection: HomeConnection, roster: Roster) -> Signed:
@@ -115,7 +115,7 @@ def _takeover(connection: HomeConnection, roster: Roster) -> Signed:
     assert naming is not None
     keeps = roster.leaders_revocations
     if len(keeps) > KEEPS_MAX:
-        raise RefusedError(f"More than {KEEPS_MAX} owners were revoked, and some would come back.")
+        raise RefusedError(f"More than {KEEPS_MAX} owners were revoked, and some of them would become members again.")
     now = int(connection.clock.now())
     return take_over(connection.keys.signing, roster.network, naming=naming.digest, created=now, keeps=keeps)
 
@@ -130,7 +130,7 @@ def _find_member(roster: Roster, name: str) -> OwnerId:
         raise NotFoundError(f"No member is called {name!r}.", "'capsa members' lists them.")
     if len(found) > 1:
         ids = ", ".join(sorted(format_id(owner)[:ID_SHOWN] for owner in found))
-        raise UsageError(f"{name!r} means several members.", f"Give the id of one: {ids}.")
+        raise UsageError(f"{name!r} matches several members.", f"Give the id of one: {ids}.")
     return found.pop()
 
 

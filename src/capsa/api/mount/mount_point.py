@@ -24,15 +24,15 @@ def mount_point(typed: Path, home: Path) -> Iterator[Path]:
     """Give the real path of an empty folder; one that had to be made is removed again. Raises `RefusedError`."""
     folder = Path(os.path.realpath(typed))
     if folder.is_relative_to(home.resolve()):
-        raise RefusedError(f"{typed} lies in capsa's home.", "Choose another folder.")
+        raise RefusedError(f"{typed} is inside capsa's data directory.", "Choose another folder.")
     try:
         _clear_dead(folder)
         if is_new := not folder.exists():
             folder.mkdir(0o700)
         elif folder.is_mount():
-            raise RefusedError(f"Something is mounted at {typed} already.", "End that, or choose another folder.")
+            raise RefusedError(f"Something is mounted at {typed} already.", "Unmount it, or choose another folder.")
         elif not folder.is_dir() or any(one.name != ".DS_Store" for one in folder.iterdir()):
-            raise RefusedError(f"{typed} is not an empty folder.", "Choose one that is, or a new name.")
+            raise RefusedError(f"{typed} is not an empty folder.", "Choose an empty folder, or the name of a new one.")
     except OSError as error:
         raise from_os_error(error, f"{typed} cannot be used for a mount") from None
     try:

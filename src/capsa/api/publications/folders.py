@@ -72,9 +72,9 @@ async def publish(
     contents = await connection.contents()
     key = await contents.spelling(Selection.spellings(prefix))
     if not key:
-        raise UsageError("Not everything can be published at once.", "Name a folder.")
+        raise UsageError("You cannot publish all files at once.", "Name a folder.")
     if not await contents.is_folder(key):
-        raise NotFoundError(f"{key} is no folder in which anything is stored.", "'capsa ls' lists all files.")
+        raise NotFoundError(f"{key} is not a folder that contains stored files.", "'capsa ls' lists all files.")
     name = check_folder_name(name or last_part(key))
     async with snapshots_turn(connection.home.root, _LOCK):
         await _publisher(connection).publish(key, name, replacing=replacing)

@@ -86,7 +86,7 @@ class ChosenBackup(Struct):
     def damage(self) -> str:
         """Say why these may not be all files of the newest backup; nothing if they are."""
         if self.is_truncated:
-            return "A part of the list of files of this backup is lost, so files are missing."
+            return "A part of this backup's catalog is lost, so files are missing."
         if isinstance(self.newer, UnreadableSnapshot):
             return describe_unreadable(self.newer)
         return ""

@@ -138,10 +138,15 @@ def find_origin(
         top, inner, noted = folder, names[source.prefix.count(SEPARATOR) + 1 :], find_place(root, folder)
         doubt = f"{top} is backed up as {noted[1]} here" if noted and noted[0] == top else doubt_about(top, root)
         if noted != (top, source.prefix) and doubt:
-            raise RefusedError(f"{doubt}.", "Give its path in place of the key, or another place with -o.")
+            raise RefusedError(
+                f"{doubt}.", "Give its local path instead of its name, or choose another location with -o."
+            )
     else:
-        raise RefusedError(f"It is not known where {key} came from.", "Name the folder above it with -o.")
+        raise RefusedError(f"The original location of {key} is not known.", "Name its parent folder with -o.")
     path = without_links(top).joinpath(*inner)
     if not path.name or without_links(path.parent) != path.parent:
-        raise RefusedError(f"{shown(str(path))} is the root, or lies behind a link.", "Choose another place with -o.")
+        raise RefusedError(
+            f"{shown(str(path))} is the root directory, or its path contains a symbolic link.",
+            "Choose another place with -o.",
+        )
     return path

@@ -175,7 +175,7 @@ async def plan_restore(
     if _real(path) in expired:
         raise RefusedError(
             f"The restore of {key} cannot continue: its snapshot was forgotten, and has left the bin.",
-            f"Name another snapshot with --at, or give the restore up: capsa restore {quote(key)} --dismiss",
+            f"Choose another snapshot with --at, or abandon the restore: capsa restore {quote(key)} --dismiss",
         )
     chosen.locate(
         path, f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
@@ -189,12 +189,16 @@ async def plan_restore(
         )
     if not chosen.entries:
         is_stored = await anext(selected(backup.contents, Selection(key)), None) is not None
-        raise NotFoundError(f"The patterns leave nothing of {key} to restore.") if is_stored else nothing_under(key)
+        raise (
+            NotFoundError(f"The patterns exclude everything in {key}, so there is nothing to restore.")
+            if is_stored
+            else nothing_under(key)
+        )
     if options.get("delete") and (
         backup.is_truncated or not (snapshot and snapshot.run and snapshot.run.knows_exclusions)
     ):
         raise RefusedError(
-            f"It is not known what was left out when {key} was stored, so nothing is deleted.",
+            f"It is not known which files were excluded when {key} was stored, so nothing is deleted.",
             "Leave out --delete, or choose with --at a snapshot that 'capsa backup' made without --time.",
         )
     done.path, done.unmatched = str(path.absolute()), chosen.unmatched

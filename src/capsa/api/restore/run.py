@@ -129,7 +129,9 @@ async def dismiss_restore(connection: HomeConnection, what: str) -> list[str]:
     """Give up the unfinished restores of a key or path, and return where they went; `NotFoundError` without any."""
     key, _ = await find_key(connection, what, await find_snapshots(connection), in_place=False)
     if not (dismissed := dismiss_unfinished(connection.home.root, key)):
-        raise NotFoundError(f"No restore of {key} is unfinished.", "'capsa status' names those that are.")
+        raise NotFoundError(
+            f"There is no unfinished restore of {key}.", "'capsa status' lists the unfinished restores."
+        )
     return [str(one.path) for one in dismissed]
 
 
@@ -346,4 +348,6 @@ def _change_times(paths: dict[str, Path]) -> dict[str, int | None]:
 
 
 def _unsaved(path: str) -> RefusedError:
-    return RefusedError(f"{shown(path)} could not be backed up, so it stays.", "Add --no-backup if it may be lost.")
+    return RefusedError(
+        f"{shown(path)} could not be backed up first, so it was left unchanged.", "Add --no-backup if it may be lost."
+    )

@@ -131,7 +131,7 @@ class HolderVisits:
                     self._gaps = self._connection.link.gaps.since(mark)
                     return found
             visited |= await self._prefetch(before)
-            await self._await_visit(before, "The list of files cannot be read yet")
+            await self._await_visit(before, "The catalog cannot be read yet")
 
     async def write(
         self,
@@ -168,7 +168,7 @@ class HolderVisits:
             await self._prefetch(before)
             if not is_snapshot:
                 names = join(self._awaited(before))
-                raise IncompleteError(f"The list of files is incomplete: waiting for {names}.", self._hint())
+                raise IncompleteError(f"The catalog is incomplete: waiting for {names}.", self._hint())
         else:
             await self._connection.workers.run(Lane.SEAL, self._spool.remove)
 
@@ -223,7 +223,9 @@ class HolderVisits:
         if self.blocks.lacks_space:
             hint += " The disk is too full to keep all reachable blocks: free some space to need fewer visits."
         if any(self._spool.stored.values()):
-            hint += f" The progress is kept in {shown(str(self._spool.folders[-1]))}; delete it to give up."
+            hint += (
+                f" The progress is saved in {shown(str(self._spool.folders[-1]))}; delete it to abandon the restore."
+            )
         return hint
 
 

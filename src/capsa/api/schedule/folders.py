@@ -297,7 +297,7 @@ def _revised(
     if not is_scheduled:
         return rule
     if "daily" in options and "every" in options:
-        raise UsageError("--daily and --every both say when.", "Leave out one of them.")
+        raise UsageError("--daily and --every cannot be combined.", "Leave out one of them.")
     if options.get("watch") and (rule.stdin_from or path.is_file()):
         raise UsageError("--watch is for folders.", "Give --every for a single file.")
     if not rule.before:  # a schedule that cannot run is not saved

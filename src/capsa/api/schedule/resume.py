@@ -254,12 +254,13 @@ async def resume_backup(
     if rules:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
         fate = (
-            "hold here, too" if rules == used else "are not used, since this computer has rules or folders of its own"
+            "apply here too" if rules == used else "are not used, since this computer has rules or folders of its own"
         )
         notes.append(f"The [forget] rules of {backup.shown.computer} {fate}: {table}.")
     if backup.folder.commands:
         notes.append(
-            f"{backup.shown.computer} ran commands around it: give --before and --after to 'capsa backup' again."
+            f"{backup.shown.computer} ran commands before or after this backup: give --before and --after to 'capsa "
+            "backup' again."
         )
     notes += [one.message for one in find_overlaps(connection, [key])]
     if backup.is_unscheduled:
@@ -355,8 +356,8 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[str]:
         yield from describe_flaws(run.unread, run.changing)
     if snapshot is None:
         yield (
-            f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. If {computer} ran"
-            " capsa 0.3.0 or older, deleted files may be back, and only a part may be of its last backup."
+            f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. If {computer} ran "
+            "capsa 0.3.0 or older, deleted files may reappear, and only some files may be from its last backup."
         )
         if not _has_watch_runs(backup):
             return
@@ -366,7 +367,7 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[str]:
     elif whole.is_outdated:
         yield f"The files that were stored after the backup of {newest} cannot all be read, so none of them is used."
     if later.readable:
-        files = f"{count_of(later.readable, 'file')} stored after the last whole backup, or left out of it"
+        files = f"{count_of(later.readable, 'file')} stored after the last complete backup, or left out of it"
         yield f"Not restored: {files} ({_listed(later.first, later.readable)})."
 
 
@@ -406,7 +407,7 @@ async def _check_restored(
         count, first = 1, key  # the folders do not have their permissions yet
     if count:
         raise RefusedError(
-            f"{place} lacks {count_of(count, 'file')} of its backup, such as {first}.",
+            f"{place} is missing {count_of(count, 'file')} of its backup, such as {first}.",
             f"Restore them with 'capsa resume {quote(key)} --restore', or add --anyway if that is intended.",
         )
 

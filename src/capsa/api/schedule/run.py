@@ -138,7 +138,8 @@ async def _check_own(connection: HomeConnection, key: str) -> None:
         if writer_of(view.versions[0], view.removals) not in own:
             raise UsageError(
                 f"{key}/ has files of another device of yours.",
-                f'Give this folder a key of its own in capsa.toml, or go on there with key = "{key}".',
+                "Give this folder its own name ('key' in capsa.toml), or continue the other device's backup with key "
+                f'= "{key}".',
             )
         looked_at += 1
         if looked_at == _KEYS_LOOKED_AT:

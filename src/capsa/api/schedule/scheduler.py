@@ -48,8 +48,8 @@ _PATIENCE_WATCHED_S: Final = 600.0
 """The same if a folder is watched: its changes are to be stored within the hour."""
 _STALLED_S: Final = 1200.0
 """A run that does no work for so long is ended, and tried again."""
-_FAILED: Final = "storing it failed, as the log of the node says"
-_STALLED: Final = "storing it made no progress; check its disk"
+_FAILED: Final = "the backup failed; the node's log says why"
+_STALLED: Final = "the backup made no progress; check the folder's disk"
 _log = logging.getLogger(__name__)
 
 KeepFolder: TypeAlias = Callable[[FolderRule, FolderHistory, float], Awaitable[Run]]
@@ -122,7 +122,7 @@ class Scheduler:
                     async with self._in_turn():
                         await self._keep_one(rule, history)
             except Exception:  # noqa: BLE001 - it is told, and tried again
-                _log.exception("%s is not kept", rule.folder)
+                _log.exception("%s is not backed up", rule.folder)
                 self._paces[key] = self._paces[key].failed(loop.time())
                 await self._remember(key, replace(history, problem=_FAILED, locked=False, changed=True))
                 await asyncio.sleep(LOOK_S)
@@ -181,7 +181,7 @@ class Scheduler:
         self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
         await self._remember(rule.key, done.after(begun, at))
         if done.problem and done.problem != history.problem:
-            _log.warning("%s is not kept: %s", rule.folder, done.problem)
+            _log.warning("%s is not backed up: %s", rule.folder, done.problem)
 
     async def _remember(self, key: str, history: FolderHistory) -> None:
         if history == self._records.folders.get(key):
@@ -197,7 +197,7 @@ class Scheduler:
                 self._adopt_later_runs()
                 await self._workers.run(Lane.DISK, write_records, self._root, self._records)
             except Exception:  # noqa: BLE001 - folders are kept without records, too
-                _log.exception("what became of the folders cannot be recorded")
+                _log.exception("the results of scheduled backups cannot be recorded")
 
     async def _notice(self, rules: Sequence[FolderRule]) -> None:
         async with aclosing(notice_changes(rules, self._root)) as notices:

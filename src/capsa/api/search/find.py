@@ -134,7 +134,7 @@ async def _find_published(
 ) -> AsyncIterator[FoundLine]:
     """Yield what fits below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (all members)."""
     if query.scope is not Scope.NEWEST:
-        raise UsageError("Members publish only what they have now.", "Leave out --deleted, --all and --at.")
+        raise UsageError("Published folders contain only current files.", "Leave out --deleted, --all and --at.")
     folders = await list_folders(connection, path)
     for place in [path] if folders is None else [folder.path for folder in folders]:
         contents = await open_published(connection, place)
@@ -156,7 +156,7 @@ async def _name_in_use(connection: HomeConnection, contents: Contents, text: str
 def _query(prefix: str, options: FindArguments, now: float) -> Query:
     deleted, every, at = options.get("deleted", False), options.get("all_versions", False), options.get("at", "")
     if deleted + every + bool(at) > 1:
-        raise UsageError("Only one of deleted files, all versions and a snapshot can be asked for.")
+        raise UsageError("Choose only one of: removed files, all versions, or a snapshot.")
     keys, kind = KeyRange.under(prefix), options.get("type", "").lower()
     return Query(
         None,

@@ -101,7 +101,10 @@ async def _check_readable(connection: HomeConnection, text: str) -> None:
 def check_alone(at: When | None, what: str, version: object) -> None:
     """Raise `UsageError` if a time is given together with a version, or with a cap, which is one."""
     if at is not None and (version is not None or looks_like_cap(what)):
-        raise UsageError("A time chooses a version, and so does a number, an id or a cap.", "Leave out one of them.")
+        raise UsageError(
+            "Both a time and a version number, an id or a cap were given, but each selects a version.",
+            "Leave out one of them.",
+        )
 
 
 async def list_changes(

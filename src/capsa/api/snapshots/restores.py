@@ -101,7 +101,8 @@ def check_restores(root: Path) -> list[Finding]:
             "restore",
             Level.WARNING,
             f"The restore of {one.key} to {one.target.decode(errors='backslashreplace')} is not finished.",
-            f"If it is not running, repeat it to continue, or give it up: capsa restore {quote(one.key)} --dismiss",
+            f"If it is not running, repeat the command to continue, or abandon it: capsa restore {quote(one.key)} "
+            "--dismiss",
         )
         for one in read_unfinished(root)
     ]

@@ -49,7 +49,7 @@ class OtherStore:
             raise UsageError("A data directory cannot be recovered into itself.", "Choose a new folder with --home.")
         done = await run_task(connection, Task.RECOVER, address=self.address, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
-        notes = [f"The newest list of your files in {place} is from {show_moment(done.as_of)}, {age} ago."]
+        notes = [f"Your newest catalog in {place} is from {show_moment(done.as_of)}, {age} ago."]
         if lacking := max(done.lacking, await _count_missing_beginnings(connection)):
             notes.append(
                 f"At least {count_of(lacking, 'block')} of your files could not be found there; 'capsa verify' "

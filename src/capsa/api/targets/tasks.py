@@ -190,7 +190,7 @@ async def remove_target(
         await run_task(connection, Task.REMOVE, line.id, progress=progress)
     except CapsaError as error:
         if not force:
-            error.hint = f"{error.hint} If it is lost for good, add --force.".lstrip()
+            error.hint = f"{error.hint} If it is permanently lost, add --force.".lstrip()
             raise
         await run_task(connection, Task.ABANDON, line.id)
     return target

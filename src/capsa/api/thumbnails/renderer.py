@@ -64,7 +64,7 @@ class Renderer:
             await self.close()
             if -(process.returncode or 0) in _FAULTS:
                 return b""
-            raise BusyError("The process that makes small pictures has stopped.", "Try again.") from None
+            raise BusyError("The process that creates thumbnails has stopped.", "Try again.") from None
         except BaseException:
             await self.close()  # it waits for the rest of this photo
             raise

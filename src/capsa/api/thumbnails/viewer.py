@@ -79,7 +79,7 @@ class Viewer:
             return picture
         async with self._turn:
             if abandoned is not None and await abandoned():
-                raise BusyError("This picture was not made, since its request has ended.")
+                raise BusyError("This preview was not created, because its request was cancelled.")
             if (picture := await recall()) is None:  # another request may have made it meanwhile
                 picture = await self._renderer.render_stored(connection, photo, large=large)
                 if not picture:
@@ -90,4 +90,4 @@ class Viewer:
 
 
 def _no_picture(photo: VersionEntry, hint: str = "Download the file to open it.") -> NotFoundError:
-    return NotFoundError(f"No picture can be made of {photo.key}.", hint)
+    return NotFoundError(f"No preview can be created for {photo.key}.", hint)

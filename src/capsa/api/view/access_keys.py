@@ -54,7 +54,7 @@ class AccessKeys:
             if any(one.name.casefold() == key.name.casefold() for one in keys):
                 raise RefusedError(f"There is a key called {key.name} already.", "Remove it, or choose another name.")
             if len(keys) >= KEYS_MAX:
-                raise RefusedError(f"This computer has {KEYS_MAX:,} keys for programs.", "Remove some.")
+                raise RefusedError(f"This computer already has {KEYS_MAX:,} access keys.", "Remove some.")
             keys.append(key)
 
     def remove(self, name: str) -> AccessKey:
@@ -64,7 +64,7 @@ class AccessKeys:
                 if name.casefold() in (key.name.casefold(), key.id.casefold()):
                     keys.remove(key)
                     return key
-            raise NotFoundError("No key has this name.", "'capsa access list' lists them.")
+            raise NotFoundError("No access key has this name.", "'capsa access list' lists them.")
 
     @contextmanager
     def _changing(self) -> Iterator[list[AccessKey]]:
@@ -115,7 +115,8 @@ def new_access_key(
     key = "" if folder is None else _folder_key(folder.removeprefix("s3://"))
     if (Right.LOCK in rights) != (longest_lock is not None):
         raise UsageError(
-            "The right to lock and --longest-lock belong together: locked files fill other members' disks until then.",
+            "The lock permission and --longest-lock must be given together, because locked files take space on other "
+            "members' disks until the lock expires.",
             "Give both, as in --can read,add,lock --longest-lock 90d.",
         )
     return AccessKey(

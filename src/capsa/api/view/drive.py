@@ -342,7 +342,7 @@ class DriveView:
         """Raise why an item cannot be deleted, with one head, for another one to take its place."""
         sight, versions = self._view.sight, 0
         if source.key.startswith(there.key + SEPARATOR):
-            raise DeniedError(f"{source.key} lies in {there.key}, and so cannot take its place.")
+            raise DeniedError(f"{source.key} is inside {there.key}, so it cannot replace that folder.")
         if await sight.rules_of(there.key):
             raise DeniedError(f"This would replace the settings of the bucket {there.key}.", "Name a folder in it.")
         await self.check_removal(there.key, as_folder=there.kind is Kind.FOLDER)

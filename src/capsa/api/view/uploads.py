@@ -53,7 +53,7 @@ class NoUploadError(NotFoundError):
     """An upload was never begun, is over, or has expired."""
 
     def __init__(self) -> None:
-        super().__init__("There is no such upload: it is over, or has expired.", "Begin it again.")
+        super().__init__("There is no such upload: it has finished or expired.", "Begin it again.")
 
 
 class Upload(Struct, frozen=True):

@@ -39,7 +39,7 @@ RESTORED_MAX: Final = 1000
 _TRIES: Final = 3
 _AT_ONCE: Final = 2
 """Requests under way at once: the node has their blocks in memory."""
-_AS: Final = "Restore it under another key with --as."
+_AS: Final = "Restore it under another path with --as."
 
 _Condition: TypeAlias = Callable[[KeyView, VersionEntry], bool]
 
@@ -368,4 +368,4 @@ def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
     current, version = key_status.current, one.version
     if current is None or (current.kind, current.size, current.digest) == (version.kind, version.size, version.digest):
         return None
-    return RefusedError(f"{one.key} cannot be restored: other content is stored under this key now.", _AS)
+    return RefusedError(f"{one.key} cannot be restored: different content is now stored under this path.", _AS)

@@ -87,7 +87,7 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     if view.hidden and (wanted is None or view.hidden in _named(view, wanted, _BIN)):
         return view.hidden
     if not view.removed:
-        what = "is stored, and not in the bin" if view.versions else "was never stored, or this home does not know it"
+        what = "is stored, and not in the bin" if view.versions else "was never stored, or is unknown to this computer"
         older = f"{_history(view)} lists its versions, and 'capsa get --version' fetches one."
         raise NotFoundError(f"{view.key} {what}.", older if len(view.versions) > 1 else _SEE_BIN)
     binned = _binned(view)
@@ -150,5 +150,5 @@ def _history(view: KeyView) -> str:
 
 
 def _hidden(view: KeyView) -> NotFoundError:
-    hint = f"'capsa bin restore {view.key}' brings it back, and {_history(view)} lists its versions."
+    hint = f"'capsa bin restore {view.key}' restores it, and {_history(view)} lists its versions."
     return NotFoundError(f"A program has deleted {view.key}.", hint)

@@ -105,7 +105,7 @@ class Journal:
             return [OpenPut(job, claim, self._keys.convergence) for job, claim in zip(jobs, claims, strict=True)]
         if len(kept.secrets) != len(jobs):
             raise ProtocolError(
-                "The home's node did not store the secrets of this put.", "Restart the node with this version of capsa."
+                "The node did not store the secrets of this put.", "Restart the node with this version of capsa."
             )
         return [
             OpenPut(job, claim, open_secret(self._keys, ClaimId(first), sealed))

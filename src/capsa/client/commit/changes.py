@@ -208,6 +208,6 @@ class ClashError(RefusedError):
     def __init__(self, key: str, other: str) -> None:
         super().__init__(
             f"{key} cannot be stored: {other} is stored, and a file cannot also be a folder.",
-            "Store it under another key with --as; 'put -r --new-version' moves the old one to the bin.",
+            "Store it under another path with --as, or use 'put -r --new-version', which moves the old one to the bin.",
         )
         self.other = other

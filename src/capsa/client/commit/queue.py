@@ -75,7 +75,7 @@ class CommitQueue:
         finally:
             self._running = None
             for one in (*taken, *self._waiting):
-                _tell(one.done, LostConnectionError("The home was closed before this was stored.", "Send it again."))
+                _tell(one.done, LostConnectionError("The client was closed before this was stored.", "Send it again."))
             self._waiting.clear()
 
     async def _gather(self) -> None:

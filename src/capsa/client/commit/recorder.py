@@ -102,7 +102,7 @@ class NoHolderError(UnreachableError):
     """No other node has a new file, or its name."""
 
     def __init__(self, key: str) -> None:
-        super().__init__(f"No other computer took {key}: they are off, or full.", "'capsa status' says which.")
+        super().__init__(f"No other computer accepted {key}: they are offline or full.", "'capsa status' says which.")
 
 
 def is_alone(others_wanted: int, durable: int) -> bool:

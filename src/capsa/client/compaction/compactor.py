@@ -185,8 +185,8 @@ class Compactor:
 
 def _too_few_copies() -> UnreachableError:
     return UnreachableError(
-        "Too few nodes take new copies now, so the old packs stay.",
-        "Run the command again when more nodes are online and have room.",
+        "Too few nodes accept new copies now, so the old packs are kept.",
+        "Run the command again when more nodes are online and have free space.",
     )
 
 

@@ -71,10 +71,11 @@ class Shedder:
             if (short := self._short) is None:
                 raise
             if self._to_targets:
-                why = "This disk is full: files stay on it until a target has them."
+                why = "This disk is full: local copies are kept until a target has the files."
                 raise NoSpaceError(why, "Plug in a target that has space, and back up again.") from error
             why = (
-                f"files stay on it until they are on {count_of(short.wanted, 'other node')}, and are on {short.durable}"
+                f"local copies are kept until the files are on {count_of(short.wanted, 'other node')}, and they are "
+                f"on {short.durable}"
             )
             hint = advice_for(short, await self._link.ask(Status(), StatusReply))
             raise NoSpaceError(f"This disk is full: {why}.", hint) from error

@@ -105,7 +105,7 @@ class FileReader:
 
         Continues an interrupted fetch of the whole file, after checking its part file. That of a span begins anew.
         """
-        check_is_file(root, "Restore it with 'capsa get -r' and its key.")
+        check_is_file(root, "Restore it with 'capsa get -r' and its path.")
         tag = "" if span is None else f".{span[0]}-{span[1]}"
         make = partial(PartFile, target, cap.root, overwrite=overwrite, tag=tag)
         part = await open_part(self._workers, Lane.SEAL, make)

@@ -165,7 +165,7 @@ class FileOffloader:
         found = await ask_copies(self._link, inherited, home=self._home, prove=False)
         unknown = {copies.version.key for copies in found if not copies.counted}
         batch = [
-            Offloaded(one.key, error=_unknown("it stays as it is")) if one.key in unknown else one for one in batch
+            Offloaded(one.key, error=_unknown("it was left unchanged")) if one.key in unknown else one for one in batch
         ]
         files = [one for one in batch if isinstance(one, _File)]
         done = iter(await self._carry_out(await self._with_snapshots(files)) if files else ())
@@ -272,7 +272,9 @@ def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> Unreach
     if not reply.wanted:
         return _unknown(what)
     nodes = count_of(reply.wanted, "other node")
-    return UnreachableError(f"It must be on {nodes}, and is on {reply.durable}: {what}.", advice_for(reply, status))
+    return UnreachableError(
+        f"It needs to be on {nodes}, but is on {reply.durable}, so {what}.", advice_for(reply, status)
+    )
 
 
 def advice_for(reply: OffloadReply, status: StatusReply) -> str:

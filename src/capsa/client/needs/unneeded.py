@@ -134,7 +134,7 @@ class ClaimSweeper:
         contents.check_whole(_NOT_NOW)
         has_branch = not {Branch.BEYOND, Branch.AWAY}.isdisjoint(contents.branches.values())
         if contents.awaited or has_branch or (await self._link.ask(Status(), StatusReply)).joining:
-            raise _not_now("parts of the catalog are out of reach, or not merged yet")
+            raise _not_now("parts of the catalog are unreachable, or not merged yet")
         heard, heads = await hear_elsewhere(self._link, contents.owner.network)
         theirs = newest(heads).get((contents.owner.keys.owner, chain))
         if (heard.answered or heard.silent) and (not heard.answered or theirs != contents.newest.get(chain)):

@@ -156,13 +156,13 @@ class Publisher:
             if (await self._link.ask(Publish(value.signed), PublishReply)).kept:
                 await self._tidy(folders)
                 return
-        raise ChangedError("Another device publishes folders all the time.", "Run the command again.")
+        raise ChangedError("Another device keeps changing the published folders.", "Run the command again.")
 
     # --- listings
 
     async def _list(self, contents: CurrentContents, key: str, before: PageRef | None) -> PageRef | None:
         """Write what a folder holds now, in proportion to what changed; return where it begins, None if it is empty."""
-        contents.check_whole("Published folders stay as they are")
+        contents.check_whole("Published folders cannot be changed now")
         graded = await ask_replication(self._link, await self.claims())
         own = {claim for claim, one in graded.items() if one.grade is not Grade.LOST}  # lost pages are written again
         noted, seen = self._noted(key)

@@ -217,7 +217,7 @@ class FolderMirror:
         async for views in batches:
             share = await self._compare([view for view in views if view.current])
             if share.gone:
-                contents.check_whole("Nothing was taken out of the view")
+                contents.check_whole("--mirror removed nothing")
             yield share
 
     def remove(self, views: Sequence[KeyView]) -> AsyncIterator[Removed]:
@@ -254,7 +254,10 @@ class FolderMirror:
             elif view.key not in own:
                 staying[view.key] = Staying.ANOTHERS
             elif (until := max(version.retain_until for version in view.versions)) > now:
-                text = f"{view.key} is no longer at home, but retained until {rfc3339(until)}: it stays."
+                text = (
+                    f"{view.key} is no longer in the local folder, but it stays stored because it is retained until "
+                    f"{rfc3339(until)}."
+                )
                 retained.append(Removed(view.key, error=RefusedError(text)))
             else:
                 gone.append(view)

@@ -138,7 +138,7 @@ class Mover:
         if may_exist or not await contents.views(below, 1):
             return
         into = f"Write {route.target}/ to put it into that folder"
-        merging = ", or --merge to join the two, as after an interruption." if is_folder else "."
+        merging = ", or add --merge to merge the two folders, for example after an interruption." if is_folder else "."
         raise RefusedError(f"{route.source} cannot be {route.done}: the folder {route.target} exists.", into + merging)
 
     async def carry(

@@ -282,7 +282,7 @@ def decode_patterns(content: bytes, where: str) -> str:
         return content.removeprefix(codecs.BOM_UTF8).decode("utf-8", "surrogateescape")
     text = decode_text(content, where)
     if not is_marked and text.count("\n") != content.count(b"\n"):  # as after PowerShell's `>>`
-        raise UsageError(f"{where} is partly in UTF-16.", "Write it anew, as plain text in UTF-8.")
+        raise UsageError(f"{where} is partly in UTF-16.", "Save it again as plain text in UTF-8.")
     return text
 
 

@@ -177,7 +177,7 @@ def check_put_key(key: str) -> None:
             check_name(name)  # raises the right error
         check_name(name_on_page(name))
     except FormatError as error:
-        raise UsageError(f"{key} cannot be stored: {error.message}", "Store it under another key with --as.") from None
+        raise UsageError(f"{key} cannot be stored: {error.message}", "Store it under another path with --as.") from None
 
 
 class Batches:

@@ -192,7 +192,7 @@ class FileSource(Source):
             os.close(descriptor)
             if stat.S_ISDIR(self._before.st_mode):
                 raise UsageError(f"{path} is a folder.", "Name the files in it, or store folders with -r.")
-            raise RefusedError(f"{path} is not a regular file.", "To store what it outputs, use stdin: put - --as KEY.")
+            raise RefusedError(f"{path} is not a regular file.", "To store its output, use stdin: put - --as NAME.")
         self._file = FileIO(descriptor)
         self.size = self._before.st_size
         self._describe(self._before, descriptor)

@@ -176,6 +176,6 @@ class SnapshotDraft(ListingPatch):
 
 def kept_as_it_is() -> UnreachableError:
     return UnreachableError(
-        "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
+        "The snapshot was not changed, because some of its other files are unreachable and would be lost.",
         "Run the command again when more nodes answer, or forget the snapshot.",
     )

@@ -57,7 +57,7 @@ class SnapshotFiles:
         written, _ = await self.write_all([(record, before)])
         if not written:
             raise ChangedError(
-                "Another computer of yours took this one for gone, and removed the snapshot that was being made.",
+                "Another of your computers considered this one lost, and removed the snapshot that was being created.",
                 "Run the command again.",
             )
         return written[0]

@@ -39,7 +39,10 @@ async def read_past(
             "No computer that answers knows what you had stored at that time.",
             f"The earliest time is {show_moment(reply.first)}."
             if reply.first
-            else "Have the others switched on. Those with capsa 0.2.0 or older keep nothing for this.",
+            else (
+                "Ask the others to switch their computers on. Computers with capsa 0.2.0 or older keep no earlier "
+                "catalogs."
+            ),
         )
     past, lacking = Contents(link, {}), list[NodeId]()
     for heads in by_device(Head.parse(signed, owner.network) for signed in reply.heads):

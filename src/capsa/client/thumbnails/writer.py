@@ -65,7 +65,7 @@ class IndexWriter:
 
     async def compare(self, catalog: CurrentContents) -> list[VersionEntry]:
         """Return the photos that lack a thumbnail, in order; `IncompleteError` if the catalog has gaps."""
-        catalog.check_whole("Thumbnails stay as they are")
+        catalog.check_whole("Thumbnails cannot be updated now")
         self._roots = (await open_indexes(self._recorder.link, catalog)).roots
         try:
             missing = await self._compare(catalog)

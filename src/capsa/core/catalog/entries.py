@@ -211,7 +211,7 @@ def read_entry(written: bytes) -> StoredEntry:
     """
     named = _read(_Named, written)
     if len(named.key.encode()) > KEY_SIZE_MAX:
-        raise FormatError("A catalog entry's key is too long.")
+        raise FormatError("A catalog entry's path is too long.")
     unknown = NewerEntry(named.key, named.dot, written)
     if named.tag not in _TAGS or not is_sound(named.key):
         return unknown
@@ -266,7 +266,7 @@ def check_new_entries(entries: Sequence[Entry]) -> None:
 def check_entries(entries: Sequence[Entry]) -> None:
     """Check many entries as `check_entry` does; neighbours have much in common."""
     if not all(map(is_sound, {entry.key for entry in entries})):
-        raise FormatError("A catalog entry has an invalid key.")
+        raise FormatError("A catalog entry has an invalid path.")
     for media_type in {entry.media_type for entry in entries if isinstance(entry, VersionEntry)}:
         check_media_type(media_type)
     for entry in entries:

@@ -46,7 +46,7 @@ def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
 
 def describe(gaps: Iterable[Gap]) -> str:
     """Return a clause that names the computers."""
-    return f"the newest list of files from {join([gap.called for gap in gaps])} cannot be read"
+    return f"the newest catalog from {join([gap.called for gap in gaps])} cannot be read"
 
 
 def remedy(gaps: Iterable[Gap]) -> str:

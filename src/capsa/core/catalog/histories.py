@@ -124,8 +124,8 @@ def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:
 def exists_already(key: str) -> RefusedError:
     """Return the error for a key that holds other bytes."""
     return RefusedError(
-        f"{key} is stored already, with other content.",
-        "--new-version adds a version; --as stores it under another key.",
+        f"{key} is already stored with different content.",
+        "--new-version adds a version; --as stores it under another path.",
     )
 
 

@@ -101,7 +101,7 @@ def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float, *, les
     if route.move and any(len(former_roots(view, one)) + renamed > RENAMES_MAX for one in versions):
         raise RefusedError(
             f"{view.key} cannot be moved: it was renamed {RENAMES_MAX} times.",
-            "Copy it and remove it; that ends the caps that were handed out.",
+            "Copy it and remove the original, which invalidates the caps that you have shared.",
         )
     # Of two folders that are merged, the target keeps its time and permissions.
     is_free = not target.metadata and target.above is None and _is_folder(target.current)
@@ -131,7 +131,7 @@ def _check(
     if (current.kind, current.size, current.digest) == (newest.kind, newest.size, newest.digest):
         return current if not route.move and current.copies >= newest.copies else None
     if not route.new_version:
-        raise RefusedError(f"{key} is stored already, with other content.", "--new-version adds a version to it.")
+        raise RefusedError(f"{key} is already stored with different content.", "--new-version adds a version to it.")
     return None
 
 

@@ -34,4 +34,6 @@ def parse_mirror_limit(text: str) -> MirrorLimit:
     try:
         return MirrorLimit(parse_percent(text)) if text.endswith("%") else MirrorLimit(count=parse_count(text))
     except UsageError:
-        raise UsageError(f"{text!r} is no limit for --mirror.", "Give a share such as 30%, or a number.") from None
+        raise UsageError(
+            f"{text!r} is not a valid limit for --mirror.", "Give a share such as 30%, or a number."
+        ) from None

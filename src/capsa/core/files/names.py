@@ -47,8 +47,8 @@ def check_key(text: str) -> str:
         raise _too_long()
     if _leads_elsewhere(key):
         raise UsageError(
-            f"The key {key!r} has an empty part, or one that is `.` or `..`.",
-            "Write keys like photos/2024/sea.jpg, without a slash at either end.",
+            f"The path {key!r} has an empty part, or one that is `.` or `..`.",
+            "Write paths like photos/2024/sea.jpg, without a slash at either end.",
         )
     return key
 
@@ -58,7 +58,7 @@ def check_new_key(text: str) -> str:
     key = check_key(text)
     if has_spelling(key) and not all(is_spelling(part) for part in key.split(SEPARATOR) if has_spelling(part)):
         raise UsageError(
-            f"The key {key!a} has characters from U+10FE00 to U+10FEFF, reserved for names that are not text.",
+            f"The path {key!a} has characters from U+10FE00 to U+10FEFF, reserved for names that are not text.",
             "Use another name.",
         )
     return key
@@ -90,11 +90,11 @@ def _normal(text: str) -> str:
     try:
         size_bytes = len(key.encode())
     except UnicodeEncodeError:
-        raise UsageError("This key is not valid Unicode.", "Rename it to a name that is UTF-8.") from None
+        raise UsageError("This path is not valid Unicode.", "Rename it to a name that is UTF-8.") from None
     if size_bytes > KEY_SIZE_MAX:
         raise _too_long()
     if CONTROLS.search(key):
-        raise UsageError("This key has a control character in it.", "Leave out line breaks, tabs and the like.")
+        raise UsageError("This path has a control character in it.", "Leave out line breaks, tabs and the like.")
     return key
 
 
@@ -182,7 +182,7 @@ def overlap(one: str, other: str) -> bool:
 
 
 def _too_long() -> UsageError:
-    return UsageError(f"This key is longer than {KEY_SIZE_MAX} bytes.", "Use shorter folder or file names.")
+    return UsageError(f"This path is longer than {KEY_SIZE_MAX} bytes.", "Use shorter folder or file names.")
 
 
 def nothing_under(key: str) -> NotFoundError:

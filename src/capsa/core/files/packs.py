@@ -45,7 +45,7 @@ def seal_piece(key: bytes, label: Label, nonce: bytes, content: bytes) -> bytes:
 def cut_out(pack: Buffer, offset: int, stored: int) -> tuple[bytes, bytes]:
     """Return the nonce of a pack, and a copy of one of its pieces; `FormatError` if none can lie there."""
     if not is_pack(pack) or offset < HEADER_SIZE or stored <= TAG_SIZE or offset + stored > len(pack):
-        raise FormatError("A piece of a file does not lie within a pack.")
+        raise FormatError("A piece of a file is not within a pack.")
     return bytes(pack[1:HEADER_SIZE]), bytes(pack[offset : offset + stored])
 
 

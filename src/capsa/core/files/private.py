@@ -28,7 +28,7 @@ def open_secret(keys: OwnerKeys, claim: ClaimId, sealed: bytes) -> bytes:
         return _aead(keys, claim).decrypt(_NONCE, sealed, Label.PRIVATE_SECRET.encode())
     except (InvalidTag, ValueError):
         raise IntegrityError(
-            "The secret of an unfinished private put cannot be decrypted.", "Put the file under another key."
+            "The secret of an unfinished private put cannot be decrypted.", "Put the file under another path."
         ) from None
 
 

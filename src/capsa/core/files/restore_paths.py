@@ -55,7 +55,7 @@ class Selection(Struct, frozen=True):
     def check_named(text: str) -> None:
         """Raise `UsageError` for what a script's empty variable leaves of a name: only `.` asks for everything."""
         if text != _HERE and not as_key(text).strip(SEPARATOR):
-            raise UsageError("A key is empty.", "Write . after -r for everything.")
+            raise UsageError("A path is empty.", "Write . after -r for everything.")
 
     @property
     def prefix(self) -> str:

@@ -35,11 +35,11 @@ def check_backup(
     bound = f"The next backup of {rule.key} will fail"
     if unreadable:
         return Finding(
-            "backup", Level.ERROR, f"{bound}: {unreadable}", "Bring the folder back, or take it out of capsa.toml."
+            "backup", Level.ERROR, f"{bound}: {unreadable}", "Restore the folder, or remove it from capsa.toml."
         )
     if open_until <= max(now, next_run_by(rule, history)):
         level, when = (Level.ERROR, "are locked") if open_until <= now else (Level.WARNING, "will be locked by then")
-        remedy = "Run 'capsa unlock --for 30d'; 'capsa help unlock' has ways that last."
+        remedy = "Run 'capsa unlock --for 30d', or see 'capsa help unlock' for permanent options."
         return Finding("backup", level, f"{bound}: the keys {when}.", remedy)
     if not history.kept:
         return Finding("schedule", Level.NOTE, f"{rule.key} is not backed up yet.")

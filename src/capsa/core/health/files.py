@@ -219,7 +219,7 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
         sentence = f"{lack}: sending them is paused until {facts.paused_until.astimezone(now.tzinfo):%H:%M}."
         return FileJudgment(Safety.WORKING, sentence, is_problem=True)
     if full := list(dict.fromkeys(one.name for one in status.refusing)):
-        sentence = f"{lack}: {join(full)} {'has' if len(full) == 1 else 'have'} no more room for you."
+        sentence = f"{lack}: {join(full)} {'has' if len(full) == 1 else 'have'} no more space for you."
         advice = "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person."
         return FileJudgment(Safety.RISK, sentence, f"{advice} {_tell_what_frees_space(facts, now)}", is_problem=True)
     if facts.silent and wanted > status.alive:
@@ -311,7 +311,7 @@ def _some(count: FileCount | None, verb: str, *grades: Grade) -> str:
     number, files = (count.of(*grades), sum(count.files)) if count else (0, 0)
     if number == 1:
         return f"One file {verb}".strip()
-    subject = "Some files" if count is None else "Snapshots, earlier versions or lists of your files"
+    subject = "Some files" if count is None else "Snapshots, earlier versions or catalogs of your files"
     if number:
         subject = f"Your {count_of(files, 'file')}" if number == files else f"{number:,} of {count_of(files, 'file')}"
     return f"{subject} {_PLURALS.get(verb, verb.removesuffix('s'))}".strip()

@@ -75,7 +75,7 @@ def describe_target(line: TargetLine, lacks: Sequence[str], now: datetime) -> st
         if line.is_current and not lacks
         else f"has your files {as_of}"
         if line.updated
-        else "not filled yet"
+        else "no backup on it yet"
     ]
     if lacks:
         named = [one[:ID_SHOWN] for one in lacks[-_NAMED_MAX:]]
@@ -101,7 +101,7 @@ def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list
         elif is_overdue(line, now.timestamp(), days):
             since = tell_since(now, moment(line.updated or line.added))
             first = "Run" if line.is_present or line.address.is_bucket else "Plug it in, and run"
-            remedy = f"{first} 'capsa target sync'. If it is gone for good, run 'capsa target remove'."
+            remedy = f"{first} 'capsa target sync'. If it is permanently gone, run 'capsa target remove'."
             findings.append(
                 Finding("target", Level.WARNING, f"{line.name} has not been updated since {since}.", remedy)
             )

@@ -45,7 +45,9 @@ _WORK_KIB_MAX: Final = 4 * 1024 * 1024
 """Memory times passes: some seconds on a small machine."""
 _MEMORY_KIB_A_LANE: Final = 8
 """The least that Argon2 works with (RFC 9106, section 3.1)."""
-_PHRASE_HINT: Final = "Restore the file from a backup of this home, or make a new home with the recovery words."
+_PHRASE_HINT: Final = (
+    "Restore the file from a backup of this data directory, or create a new data directory with the recovery words."
+)
 _UNTYPED: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u00ad\u200b\u2028\u2029\u2060\ufeff]")
 """Control characters except the tab, and characters without width."""
 
@@ -124,7 +126,7 @@ class SealedKeystore(Struct, frozen=True):
                 continue
             return _checked(entropy, owner)
         raise LockedError(
-            "This passphrase does not open the keys of this home.",
+            "This passphrase does not unlock the keys.",
             "Try again. If the passphrase is right, the keystore is damaged: restore keys/owner.json from a backup.",
         )
 
@@ -183,7 +185,7 @@ def parse_keystore(data: bytes) -> Keystore:
         kind = msgspec.json.decode(data, type=_Kind)
         if (kind.version, kind.kdf) not in ((_VERSION, _OPEN), (_VERSION, _SEALED)):
             raise LockedError(
-                "The keys of this home are encrypted in a way that this version of capsa does not know.",
+                "The keys are encrypted in a way that this version of capsa does not know.",
                 "Update capsa.",
             )
         if kind.kdf == _OPEN:
@@ -254,7 +256,7 @@ def _authenticated(hardness: Hardness, salt: bytes, owner: OwnerId) -> bytes:
 
 def _checked(entropy: bytes, owner: OwnerId) -> bytes:
     if len(entropy) != ENTROPY_SIZE or OwnerKeys.from_entropy(entropy).owner != owner:
-        raise HomeError("The keystore of this home belongs to another owner.", _PHRASE_HINT)
+        raise HomeError("The keystore of this data directory belongs to another owner.", _PHRASE_HINT)
     return entropy
 
 
@@ -267,7 +269,7 @@ def _sized(text: str, least: int, most: int) -> bytes:
 
 
 def _damaged() -> HomeError:
-    return HomeError("The keystore of this home is damaged.", _PHRASE_HINT)
+    return HomeError("The keystore of this data directory is damaged.", _PHRASE_HINT)
 
 
 def passphrases_in(text: str, exact: str | None = None) -> tuple[str, ...]:

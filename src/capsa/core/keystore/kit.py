@@ -33,7 +33,7 @@ INTRODUCTION: Final = (
     "computer."
 )
 LOST: Final = (
-    ("Install capsa on the new computer, and open its page:", "capsa web"),
+    ("Install capsa on the new computer, and open its web UI:", "capsa web"),
     (
         'Choose "I lost my computer". Type the 24 words. Give the card: a photo of the QR code, or the numbered lines. '
         "An invite or a card from any member does as well, and so does your backup disk.",

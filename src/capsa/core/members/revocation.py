@@ -107,9 +107,9 @@ def check_revoker(roster: Roster, subject: bytes, me: OwnerId, here: NodeId) -> 
     """Raise `RefusedError` unless `me`, whose device is `here`, may revoke this owner or device."""
     owner = owner_of(roster, subject)
     if not roster.is_member(me):
-        raise RefusedError("You are no member of this network, and cannot revoke anything in it.")
+        raise RefusedError("You are not a member of this network, so you cannot revoke anything in it.")
     if subject == here:
-        raise RefusedError("This is the computer that you are using.", "'capsa leave' takes it out of the network.")
+        raise RefusedError("This is the computer that you are using.", "'capsa leave' removes it from the network.")
     if subject == me:
         raise RefusedError("You cannot revoke yourself.", "Revoke single devices of yours, or ask the leader.")
     if owner == me or owner is None:
@@ -162,7 +162,7 @@ def _split(roster: Roster, works: Iterable[bytes]) -> tuple[list[bytes], list[by
 
     ordered = sorted(bodies, key=rank)
     if len(ordered) > KEEPS_MAX and rank(ordered[KEEPS_MAX])[0] == 0:
-        raise RefusedError(f"This owner revoked more than {KEEPS_MAX} others, who would come back.")
+        raise RefusedError(f"This owner revoked more than {KEEPS_MAX} others, who would become members again.")
     return ordered[:KEEPS_MAX], ordered[KEEPS_MAX:]
 
 

@@ -335,7 +335,7 @@ def found(
 ) -> Signed:
     """Found a network, as its founder; `nonce` is 16 random bytes. `UsageError` on a bad name or number of copies."""
     if not 0 <= copies <= COPIES_MAX:
-        raise UsageError(f"A network keeps 0 to {COPIES_MAX} copies besides the home.", "Give another number.")
+        raise UsageError(f"A network keeps 0 to {COPIES_MAX} copies besides the local one.", "Give another number.")
     return sign(
         key, KIND_FOUNDING, b"", encode(Founding(VERSION, check_name(name), copies, members_invite, created, nonce))
     )

@@ -39,11 +39,11 @@ class AbsentReply(Message, frozen=True, array_like=True):
 def check_absence(until: int, now: float) -> int:
     """Return `until` if an absence may be announced until then; else raise `UsageError`."""
     if until <= now:
-        raise UsageError("This time is over already.", "Give the day on which this computer is back.")
+        raise UsageError("This time has already passed.", "Give the day on which this computer is back.")
     if until > now + ABSENCE_SECONDS_MAX:
         days = ABSENCE_SECONDS_MAX // 86400
         raise UsageError(
-            f"An absence can be announced for at most {days} days.", "To leave for good, use 'capsa leave'."
+            f"An absence can be announced for at most {days} days.", "To leave permanently, use 'capsa leave'."
         )
     return until
 

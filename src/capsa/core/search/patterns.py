@@ -168,7 +168,7 @@ def _class(characters: str, *, inverted: bool) -> str:
     ranges = ""
     for low, high, single in _RANGE.findall(characters):
         if low > high:
-            raise UsageError(f"[{characters}] is no range of characters.", "Write them like [a-z] or [0-9].")
+            raise UsageError(f"[{characters}] is not a range of characters.", "Write them like [a-z] or [0-9].")
         ranges += re.escape(single) if single else f"{re.escape(low)}-{re.escape(high)}"
     if not ranges:
         raise UsageError("A pattern has brackets with nothing in them.", "Write them like [a-z] or [0-9].")

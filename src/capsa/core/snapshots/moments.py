@@ -57,7 +57,7 @@ def parse_since(text: str, now: float, zone: tzinfo | None = None) -> float:
         try:
             return now - parse_duration(text)
         except UsageError:
-            raise UsageError(f"{text!r} is no date and no duration.", f"Write 7d, 48h, {EXAMPLES}.") from None
+            raise UsageError(f"{text!r} is neither a date nor a duration.", f"Write 7d, 48h, {EXAMPLES}.") from None
     if local_time(end, zone).time() != time():
         return end - _MINUTE
     return _unix(datetime.combine(local_time(end - 1, zone).date(), time()), zone)

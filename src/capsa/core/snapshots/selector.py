@@ -67,7 +67,7 @@ def means_snapshot(text: str, snapshots: Sequence[Dated]) -> bool:
 def check_snapshot_name(name: str) -> None:
     """Refuse a name with `UsageError` if it means another snapshot each day, and so would hide that."""
     if " ".join(name.split()).lower() in (*_LATEST, "today", "yesterday"):
-        raise UsageError(f"{name!r} means whatever snapshot is the newest then.", "Choose another name.")
+        raise UsageError(f"{name!r} is reserved: it always refers to the newest snapshot.", "Choose another name.")
 
 
 def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
@@ -88,7 +88,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
         named = [one for one in snapshots if one.name and " ".join(one.name.split()).lower() == name.lower()]
     if not named and until is None and not latest:
         raise NotFoundError(
-            f"No snapshot is called {text!r}, and it is no day or time.", _near(name, snapshots, EXAMPLES)
+            f"No snapshot is called {text!r}, and that is not a day or a time.", _near(name, snapshots, EXAMPLES)
         )
     if named:
         if showing := [one for one in named if shows(one, asked) or not asked]:
@@ -102,7 +102,9 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     if not (old := [one for one in showing if one.created < until]):
         first = min(showing, key=lambda one: one.created)
         made = show_moment(first.created, zone) + (f": {first.name!r}" if first.name else "")
-        raise NotFoundError(f"No snapshot of {asked or 'all files'} is as old as {text!r}.", f"The first is of {made}.")
+        raise NotFoundError(
+            f"No snapshot of {asked or 'all files'} is as old as {text!r}.", f"The oldest is from {made}."
+        )
     return _newest_of_each(old)
 
 
@@ -175,7 +177,7 @@ def _not_shown(name: str, snapshots: Sequence[Dated], asked: str) -> NotFoundErr
     prefixes = sorted({one.prefix.rstrip("/") for one in snapshots})
     shown = ", ".join(prefixes[:_SHOWN]) + (", …" if len(prefixes) > _SHOWN else "")
     if name:
-        return NotFoundError(f"The snapshot {name!r} does not show {asked or 'all files'}.", f"It shows {shown}.")
+        return NotFoundError(f"The snapshot {name!r} does not contain {asked or 'all files'}.", f"It contains {shown}.")
     if asked:
-        return NotFoundError(f"No snapshot shows {asked}.", f"There are some of {shown}.")
-    return NotFoundError("No snapshot shows all files.", f"Name what you want to see: there are some of {shown}.")
+        return NotFoundError(f"No snapshot contains {asked}.", f"There are snapshots of {shown}.")
+    return NotFoundError("No snapshot contains all files.", f"Name a folder: there are snapshots of {shown}.")

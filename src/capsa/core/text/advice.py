@@ -13,15 +13,15 @@ _ON_THE_PAGE: Final = {
     r"run 'capsa revoke' for one that is lost": "remove one that is lost under Network",
     r"Run 'capsa unlock', then 'capsa doctor' to count the files\.": "Open Files to have them counted.",
     r"Run 'capsa doctor' to count the files\.": "They are being counted.",
-    r"Run 'capsa unlock[^.]*(has ways that last|the systemd credential [\w-]+)\.": (
-        "Under Settings, let capsa open your keys."
+    r"Run 'capsa unlock[^.]*(for permanent options|has ways that last|the systemd credential [\w-]+)\.": (
+        "Under Settings, let capsa unlock your keys."
     ),
     r", or run 'capsa unlock'": "",
     r"run 'capsa unlock'": "your keys are locked; see Backups",
     r"If that was (meant|intended), run 'capsa (meant|acknowledge)'\.[^.]*\.": (
         "If that was intended, acknowledge it under Backups."
     ),
-    r"take it out of capsa\.toml": "stop its backup under Backups",
+    r"(remove it from|take it out of) capsa\.toml": "stop its backup under Backups",
     r"Run 'capsa status' there[^.]*\.": "Open capsa on that computer.",
     r"Run 'capsa unpublish' first[^.]*\.": "Stop publishing it under Shared first.",
     r"Run 'capsa up' here while a member's node runs\.": "Leave this computer on, and see First steps.",

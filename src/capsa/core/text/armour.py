@@ -153,7 +153,7 @@ def _typed_card(text: str, size_max: int) -> bytes | None:
             if data[-CHECKSUM_SIZE:] == _checksum(SCHEME_CARD, data[:-CHECKSUM_SIZE]):
                 return data[:-CHECKSUM_SIZE]
         if lines.right and not lines.rest:
-            error = UsageError(f"The contact card goes on after line {lines.right}.", "Type the other lines, too.")
+            error = UsageError(f"The contact card continues after line {lines.right}.", "Type the other lines, too.")
         elif lines.right or ((headed or bare) and typed.startswith("1")):
             error = UsageError(
                 f"Line {lines.right + 1} of the contact card is missing or mistyped.",

@@ -67,7 +67,7 @@ def parse_rate_limit(text: str) -> int:
     try:
         rate = parse_size(bits[1]) // 8 if bits else parse_size(amount)
     except UsageError:
-        raise UsageError(f"{text!r} is not a rate.", "Write what passes in a second, like 2MB or 10Mbit.") from None
+        raise UsageError(f"{text!r} is not a rate.", "Write the amount per second, like 2MB or 10Mbit.") from None
     return check_rate_limit(rate)
 
 
@@ -75,7 +75,7 @@ def check_rate_limit(rate: int) -> int:
     """Return a limit in bytes a second, 0 for none; `UsageError` if a node could not work with it."""
     if rate and not RATE_LIMIT_MIN <= rate <= SIZE_MAX:
         hint = f"Give {show_size(RATE_LIMIT_MIN)} or more a second, such as 2MB or 10Mbit, or 0 for no limit."
-        raise UsageError(f"{rate} bytes a second is no possible limit.", hint)
+        raise UsageError(f"{rate} bytes per second is not a valid limit.", hint)
     return rate
 
 

@@ -30,7 +30,7 @@ def home_root(options: Namespace) -> Path:
             return root
     except RuntimeError:  # older versions leave the `~` instead
         pass
-    raise UsageError("This user has no home folder.", "Choose a folder for capsa with --home.")
+    raise UsageError("This user has no home directory.", "Choose a folder for capsa with --home.")
 
 
 def usual_home() -> Path | None:
@@ -49,5 +49,5 @@ def _expanded(typed: str) -> Path:
     if root == literal:
         raise HomeError(f"There is no user {literal.relative_to(Path.cwd()).parts[0][1:]!r}.", "Write the whole path.")
     if (literal / "home.json").exists() and not root.exists():
-        raise HomeError(f"The home {typed} is in a folder named '{folder}'.", f"Move {literal} to {root}.")
+        raise HomeError(f"The data directory {typed} is in a folder named '{folder}'.", f"Move {literal} to {root}.")
     return root

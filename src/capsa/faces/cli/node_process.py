@@ -70,7 +70,7 @@ class EndDeadline:
             self._timer.start()
 
     def _give_up(self, again: bool) -> None:
-        _log.warning("The node waited for its disk or its network for too long, and ended at once. Nothing is lost.")
+        _log.warning("The node waited too long for its disk or the network, and exited immediately. Nothing is lost.")
         self._end(again)
 
 
@@ -103,7 +103,7 @@ def keep_running(
                 root,
                 remembered,
                 lambda ready: _ready(ready, root, remembered, screen, {name: one.url for name, one in servers.items()}),
-                lambda held: screen.note(f"{held.message} Waiting for it to end, {LOCK_SECONDS:g} seconds at most."),
+                lambda held: screen.note(f"{held.message} Waiting up to {LOCK_SECONDS:g} seconds for it to stop."),
                 deadline=deadline,
                 beside=(*beside, *(server.run for server in servers.values())),
                 until_exit=True,
@@ -219,10 +219,10 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
         if options.store:
             screen.say(f"Its store is {options.store}.")
         if http := doors["http"]:
-            screen.say(f"Its page is at {http}: 'capsa web' opens it.")
+            screen.say(f"Its web UI is at {http}: 'capsa web' opens it.")
         for door in (S3, WEBDAV):
             if url := doors[door.name]:
-                screen.say(f"It answers {door.title} at {url}: 'capsa access add' makes a key.")
+                screen.say(f"It serves {door.title} at {url}: 'capsa access add' creates an access key.")
     except (OutputClosedError, OSError):
         forget(sys.stdout)
     _notify_manager()

@@ -71,7 +71,9 @@ def note_unread(snapshot: Snapshot, screen: Screen) -> None:
     """Name what the run of a snapshot did not read."""
     if snapshot.unread:
         named = f"{one_line(snapshot.unread[0])}{and_more(len(snapshot.unread) - 1)}"
-        screen.note(f"Not read then, so older or missing: {named}. 'capsa --json snapshots' lists them.")
+        screen.note(
+            f"Could not be read during that backup, so older or missing: {named}. 'capsa --json snapshots' lists them."
+        )
     if snapshot.changing:
         named = f"{one_line(snapshot.changing[0])}{and_more(len(snapshot.changing) - 1)}"
         screen.note(f"Changed while it was read, so possibly inconsistent: {named}.")

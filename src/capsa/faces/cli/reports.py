@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from capsa.api.snapshots.listing import Snapshot
 
 _SKIPPED: Final[Mapping[str, str]] = {
-    "home": "a capsa home",
+    "home": "a capsa data directory",
     "target": "a target of capsa",
     "part": "left by an unfinished get",
     "kernel": "virtual files of the kernel",
@@ -207,7 +207,7 @@ class PutReport(Report):
                 self._staying[what] = first, more + 1
             case RemovedFile(key, versions):
                 self._screen.document({"key": key, "binned": versions, "gone": True})
-                self._screen.say(f"{one_line(key)}: {self._moved}, no longer at home")
+                self._screen.say(f"{one_line(key)}: {self._moved}, no longer in the local folder")
                 self._binned += 1
             case _:
                 from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one

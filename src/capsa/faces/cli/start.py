@@ -15,7 +15,9 @@ from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
 from capsa.faces.cli.output import is_terminal, remark
 
-_READ_ONLY: Final = "The disk of this home is read-only: only files on it can be read, and nothing can be stored."
+_READ_ONLY: Final = (
+    "The data directory's disk is read-only: only locally stored files can be read, and nothing can be stored."
+)
 
 
 @asynccontextmanager
@@ -51,4 +53,4 @@ def tell_of_silence(silent: HomeInUseError) -> None:
 
 def _tell_of_waiting() -> None:
     if is_terminal(sys.stderr):
-        remark("The home's node does not answer; waiting for it to come back.")
+        remark("The node does not answer; waiting for it to come back.")

@@ -80,7 +80,7 @@ class Call:
     async def check_folder_of(self, key: str) -> None:
         """Raise 409 unless the folder exists that a new key is to lie in."""
         if (folder := await self.drive.find(_folder_of(key))) is None or not Facts.of(folder, 0).is_folder:
-            raise DavError(409, "The folder that this is to lie in does not exist.")
+            raise DavError(409, "The parent folder does not exist.")
 
     # --- conditions
 

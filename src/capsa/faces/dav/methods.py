@@ -245,7 +245,7 @@ async def unlock(call: Call) -> Response:
     if (held := next((one for one in call.share.locks.covering(call.key) if one.token == token), None)) is None:
         raise DavError(409, "This has no lock with that token.", condition="lock-token-matches-request-uri")
     if held.principal != call.drive.guard.key.id:
-        raise DavError(403, "This lock belongs to another key.")
+        raise DavError(403, "This lock belongs to another access key.")
     call.share.locks.release(held)
     return Response(status_code=204)
 

@@ -230,7 +230,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     ) -> Any:
         """Open a file; `options` are `version` for reading, and those of `Client.write` for writing."""
         if looks_like_cap(path):  # it would be shown wherever the path is
-            raise UsageError("This is a cap, but a key is needed.", "Read caps with capsa.Client.")
+            raise UsageError("This is a cap, but the path of a stored file is needed.", "Read caps with capsa.Client.")
         if mode == "rb":
             version = options.get("version")
             if version is None and self.at is None and (file := self._file(path)) is not None:
@@ -281,7 +281,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         check_keywords(self._options, _PUT_OPTIONS)
         check_keywords(_without_hints(options), known)
         if self.at is not None:
-            raise PermissionError(f"{path} is as it was, and cannot be changed. Leave out 'at'.")
+            raise PermissionError(f"{path} is a view of the past, and cannot be changed. Leave out 'at'.")
 
     def _change(self, change: Callable[[], object]) -> None:
         """Make a change now; in a transaction, when that is committed, in order with the files that it writes."""

@@ -77,7 +77,7 @@ class Access:
             hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
             return problem(421, "This node is not known by that name.", hint)
         if scope["method"] not in SAFE_METHODS and not _is_own_page(headers):
-            return problem(403, "Another web site sent this request.", "Use the node's own page.")
+            return problem(403, "Another web site sent this request.", "Use the node's own web UI.")
         if scope["path"].startswith(_PROTECTED) and scope["path"] not in _OPEN and not self._knows(scope, headers):
             refusal = problem(401, "Only the owner may do this.", "Run 'capsa web', or send the token.", "locked")
             refusal.headers["www-authenticate"] = "Bearer"

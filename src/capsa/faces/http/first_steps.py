@@ -167,7 +167,7 @@ class FirstSteps:
     async def make(self, call: Call, body: NewHome) -> Response:
         """Make the home of a new owner."""
         if not 1 <= body.homes <= HOMES_MAX:
-            raise UsageError(f"A network cannot begin with {body.homes} homes.", f"Give 1 to {HOMES_MAX}.")
+            raise UsageError(f"A network cannot begin with {body.homes} households.", f"Give 1 to {HOMES_MAX}.")
 
         def make() -> Made:
             name, passphrase = body.name.strip(), body.passphrase or None
@@ -198,7 +198,7 @@ class FirstSteps:
         """Make the home, all of it or nothing."""
         async with self._making:
             if self.made.is_set():
-                raise NotFoundError("The home was made in another tab.", "Reload this page.")
+                raise NotFoundError("capsa was already set up in another tab.", "Reload this page.")
             made = await asyncio.to_thread(make)
             with suppress(CapsaError):  # the home is made, and Settings shows what holds
                 await asyncio.to_thread(set_up, self._root, answers.capacity, map_port=answers.map_port)

@@ -17,18 +17,20 @@ _PLACE: Final = re.compile(r"\{(\w+)(?::\w+)?\}")
 _PREFIX: Final = "#/components/schemas/"
 _PLACES: Final = {
     "id": "The id of an upload, an archive, a shared file or a snapshot.",
-    "name": "The name of an album, or of a key for programs.",
-    "key": "The key of a file; its slashes may be written as they are, or as `%2F`.",
+    "name": "The name of an album, or of an access key.",
+    "key": "The path of a file; its slashes may be written as they are, or as `%2F`.",
 }
 _HEADERS: Final = {
     "Range": "The part to send, as `bytes=FIRST-LAST`. Of several, none is chosen: the whole file is sent.",
-    "If-Match": "Go on only if the newest version has one of these ETags.",
-    "If-None-Match": "Go on only if the newest version has none of these ETags; `*`: only if there is no file.",
-    "If-Unmodified-Since": "Go on only if the file's time is not later than this.",
+    "If-Match": "Proceed only if the newest version has one of these ETags.",
+    "If-None-Match": "Proceed only if the newest version has none of these ETags; `*`: only if there is no file.",
+    "If-Unmodified-Since": "Proceed only if the file's time is not later than this.",
     "If-Modified-Since": "Send the file only if its time is later than this.",
     "Upload-Complete": "`?1` if these are the last bytes.",
     "Upload-Offset": "The number of bytes that were sent before these.",
-    "Upload-SHA256": "Of the bytes before these, in hexadecimal: to go on with an upload found without a time.",
+    "Upload-SHA256": (
+        "The SHA-256 of the bytes so far, in hexadecimal. Needed to resume an upload that was found without a time."
+    ),
     "If-Range": "Send the part only if the file still has this ETag, else the whole file.",
 }
 _ABOUT: Final = (

@@ -167,10 +167,10 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
 async def _answer(operation: Operation, client: AsyncClient, request: Request) -> Response:
     client, files = request.scope.get(PROGRAM) or (client, FileView(client))
     if PROGRAM in request.scope and not operation.for_programs:
-        raise DeniedError("A key for programs serves only the routes for files.", "Use the owner's token.")
+        raise DeniedError("An access key is valid only for the file routes.", "Use the owner's token.")
     call = Call(client, request, files)
     if operation.local and not call.is_local:
-        raise DeniedError("This can be done only at the computer itself.", "Open capsa there, and use that page.")
+        raise DeniedError("This can be done only at the computer itself.", "Open the web UI on that computer.")
     _check_text(request)
     changes = request.method not in SAFE_METHODS
     if changes:
@@ -250,4 +250,6 @@ def _understood(decode: Callable[[], Any]) -> Any:
     try:
         return decode()
     except ValueError as error:
-        raise UsageError(f"The request cannot be understood: {error}.", "See the API's page in the manual.") from None
+        raise UsageError(
+            f"The request cannot be understood: {error}.", "See the HTTP API reference in the manual."
+        ) from None

@@ -42,7 +42,9 @@ def open_door(root: Path) -> Door:
     """Listen in the local network; `RefusedError` if this computer is in none."""
     host = own_hosts()[0]
     if host in _LOOPBACK:
-        raise RefusedError("This computer is in no network that a phone could share.", "Connect it, then try again.")
+        raise RefusedError(
+            "This computer is not connected to a local network that a phone could use.", "Connect it, then try again."
+        )
     certificate = own_certificate(root, SystemClock())
     listener, url = listen_near(HttpAddress(host, PORT, tls=True))
     return Door(listener, url, make_context(str(certificate.path), None), certificate.fingerprint)
@@ -52,7 +54,7 @@ def check_time(text: str) -> int:
     """Return for how many seconds phones are let in; `UsageError` if that is too long."""
     seconds = parse_duration(text)
     if not 0 < seconds <= SECONDS_MAX:
-        raise UsageError(f"Phones cannot be let in for {text}.", f"Give at most {SECONDS_MAX // 3600}h.")
+        raise UsageError(f"Phones cannot be given access for {text}.", f"Give at most {SECONDS_MAX // 3600}h.")
     return seconds
 
 
@@ -95,5 +97,5 @@ class Phones:
         try:
             await self._answer(door)
         except Exception:  # noqa: BLE001 - the page on this computer goes on
-            _log.exception("phones are no longer let in")
+            _log.exception("phones no longer have access")
             self._door = None

@@ -69,7 +69,7 @@ class BoundedProtocol(HttpToolsProtocol):
         try:
             self._parse(memoryview(data))
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):  # the latter of CONNECT
-            self._refuse(400, "This is not a valid HTTP request.", "See the API's page in the manual.")
+            self._refuse(400, "This is not a valid HTTP request.", "See the HTTP API reference in the manual.")
         if self.transport.is_closing():
             return
         if self._is_idle():

@@ -38,11 +38,11 @@ def check_head(request: Request, query: type[Struct], headers: Collection[str]) 
     _check_names(request.query_params, _describe(query), "parameter")
     for name in CONDITIONS:
         if name in request.headers and name not in headers:
-            raise UsageError(f"This request cannot heed {name}, so nothing was done.", "Leave the header out.")
+            raise UsageError(f"This request does not support {name}, so nothing was done.", "Leave the header out.")
     for name, plain in (("Content-Encoding", "identity"), ("Transfer-Encoding", "chunked")):
         codings = {coding.strip() for coding in ",".join(request.headers.getlist(name)).lower().split(",")}
         if codings - {plain, ""}:
-            raise PackedError(f"The node does not unpack this {name}.", "Send the bytes that are meant, without it.")
+            raise PackedError(f"The node does not decode this {name}.", "Send the data unencoded, without that header.")
 
 
 def joined_headers(request: Request) -> dict[str, str]:

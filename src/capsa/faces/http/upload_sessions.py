@@ -43,8 +43,8 @@ class OffsetError(ChangedError):
     """The bytes that were sent do not follow those that arrived before."""
 
     def __init__(self, offset: int, wrong: int) -> None:
-        proof = "" if offset else " To go on with an earlier upload, send Upload-SHA256 of the bytes before."
-        super().__init__(f"This upload goes on at byte {offset:,}.", f"Send the bytes from there on.{proof}")
+        proof = "" if offset else " To resume an earlier upload, send Upload-SHA256 of the bytes sent so far."
+        super().__init__(f"This upload continues at byte {offset:,}.", f"Send the bytes from there on.{proof}")
         self.offset = offset
         self.wrong = wrong
 
@@ -89,7 +89,9 @@ class Upload:
                 async with asyncio.timeout(None) as self._request:
                     await self._receive(sent)
             except TimeoutError:
-                raise ChangedError("Another request goes on with this upload.", "Ask how far it is.") from None
+                raise ChangedError(
+                    "Another request is continuing this upload.", "Ask for the upload's offset."
+                ) from None
             finally:
                 self._request = None
 
@@ -100,7 +102,7 @@ class Upload:
                 return
             left = self.wanted.size - self.offset - len(last)
             if len(piece) > left:
-                self.end(UsageError(f"{self.wanted.key} has more bytes than was said.", "Begin again with its size."))
+                self.end(UsageError(f"{self.wanted.key} is larger than was announced.", "Begin again with its size."))
                 return
             if len(piece) < left:
                 await self._take(piece)
@@ -247,12 +249,12 @@ class Uploads(TaskOwner):
         """End an upload; nothing is stored of one that is not complete."""
         self._stop_waiting(upload := self.find(identifier))
         del self._uploads[identifier]
-        upload.end(ChangedError("The upload was ended, and nothing was stored.", "Begin it again."))
+        upload.end(ChangedError("The upload was cancelled, and nothing was stored.", "Begin it again."))
 
     async def append(self, upload: Upload, offset: int, sent: AsyncIterator[bytes]) -> None:
         """Add bytes that begin at `offset`; after the last, wait for the outcome. Raises as `Upload.receive`."""
         if self._tasks is None:
-            raise BusyError("The node is ending.", "Try again when it runs.")
+            raise BusyError("The node is stopping.", "Try again when it runs.")
         tasks = self._tasks
         upload.was_sent_to = True
         if upload.wanted.size:  # an empty file is stored at once: only when no bytes came for it

@@ -51,7 +51,9 @@ def may_change(manager: Manager) -> bool:
 def check_may_change(*, system: bool) -> None:
     """Raise `RefusedError` unless this user may install such services."""
     if system and os.geteuid() != 0:
-        raise RefusedError("Only root can change services of the system.", "Use sudo, and name the home with --home.")
+        raise RefusedError(
+            "Only root can change services of the system.", "Use sudo, and name the data directory with --home."
+        )
 
 
 async def start_service(root: Path, manager: Manager, on_silent: Callable[[HomeInUseError], None]) -> None:

@@ -52,7 +52,7 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
         *(system if service.user else ()),
         "",
         "[Service]",
-        "# The node says when it is ready. A large home on a slow disk may take long.",
+        "# The node says when it is ready. A large data directory on a slow disk may take long.",
         "Type=notify",
         "TimeoutStartSec=infinity",
         f"ExecStart={' '.join(words)}",
@@ -62,7 +62,7 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
         f"RestartSec={_RETRY_SECONDS}",
         "# Options or settings that are not understood do not get better by themselves.",
         "RestartPreventExitStatus=2",
-        "# No file systems are hidden or made read-only: a home may lie on any disk, and be plugged in later.",
+        "# No file systems are hidden or made read-only: a data directory may be on any disk, and be plugged in later.",
         "# No system calls are restricted: that disables setuid and setgid, which 'mail' in on_problem needs.",
         "",
         "[Install]",
@@ -106,5 +106,5 @@ def _check(words: Sequence[str]) -> None:
         if any(ord(character) < 0x20 or ord(character) == 0x7F for character in word):
             raise UsageError(
                 f"A service cannot be given {word!r}: it has a control character.",
-                "Rename the folder, or move the home.",
+                "Rename the folder, or move the data directory.",
             )

@@ -128,7 +128,7 @@ class CatalogHandlers(Component):
     async def _publish_head(self, session: Session, message: c.PublishHead, payload: memoryview) -> Answer:
         head = self._parse_head(message.head)
         if head.owner != self._config.owner or head.device != self._members.chain.own.device:
-            raise RefusedError("This home publishes only its own heads.")
+            raise RefusedError("This node publishes only its own heads.")
         if not self.head_lock.held_by(session):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
         self.publishing += 1
@@ -181,7 +181,7 @@ class CatalogHandlers(Component):
             raise RefusedError("A command must hold the head lock to change the chain.", "Run the command again.")
         ends, chain = [self._parse_head(signed) for signed in message.ends], self._members.chain
         if any(head.owner != self._config.owner or head.device not in chain.own.ended for head in ends):
-            raise RefusedError("This home ends only chains of its own.")
+            raise RefusedError("This node ends only chains of its own.")
         if message.device:
             await chain.move(NodeId(message.device), message.statements)
         learned = await self._members.learn(statements=message.statements, heads=message.ends)

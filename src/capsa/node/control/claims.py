@@ -108,7 +108,7 @@ class ClaimHandlers(Component):
     async def _adopt(self, session: Session, message: Adopt, payload: memoryview) -> Answer:
         part = self._storage.parse_part(message.part)
         if part.owner != self._config.owner or part.home != self._config.node:
-            raise RefusedError("This home stores only claims of its own owner.")
+            raise RefusedError("This node stores only claims of its own owner.")
         if any(index >= len(part.items) for index in message.elsewhere):
             raise ProtocolError("A command names items that its claim part does not have.")
         if not message.listed:

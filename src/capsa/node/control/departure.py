@@ -34,7 +34,7 @@ class DepartureHandlers(Component):
         if self.left:
             raise RefusedError(
                 "This computer has left the network.",
-                "Use another computer of yours, or make a new home with 'capsa recover'.",
+                "Use another computer of yours, or create a new data directory with 'capsa recover'.",
             )
 
     async def _answer(self, session: Session, message: Leave, payload: memoryview) -> Answer:
@@ -42,7 +42,7 @@ class DepartureHandlers(Component):
         match message.step:
             case LeaveStep.BEGIN if not self.left:
                 if not self._config.serving:
-                    raise RefusedError("No node runs in this home that could move anything.", "Start it: 'capsa up'.")
+                    raise RefusedError("The node is not running, so no data can be moved.", "Start it: 'capsa up'.")
                 await self._rebalancer.depart()
                 await self._peers.listeners.tell()
                 self._replicator.wake()

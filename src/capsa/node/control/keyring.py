@@ -75,7 +75,7 @@ class KeyringHandlers(Component):
     async def _keep_keys(self, session: Session, message: c.KeepKeys, payload: memoryview) -> Answer:
         if not self._config.serving:
             raise RefusedError(
-                "No node runs in this home that could keep the keys unlocked.", "Start one with 'capsa up'."
+                "The node is not running, so it cannot keep the keys unlocked.", "Start one with 'capsa up'."
             )
         self._keyring.keep(message.entropy, message.seconds)
         return c.KeysKept(message.seconds), ()

@@ -76,7 +76,7 @@ class MemberHandlers(Component):
         absence, told = self._listeners.absence, 0
         if message.until is not None:
             if not self._config.serving:
-                raise RefusedError("No node runs in this home that could announce this.", "Start it with 'capsa up'.")
+                raise RefusedError("The node is not running, so it cannot announce this.", "Start it with 'capsa up'.")
             absence.set(message.until)
             if news := await self._listeners.tell():
                 told = await self._gossiper.spread(news)

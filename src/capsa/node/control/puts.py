@@ -110,10 +110,10 @@ class PutHandlers(Component):
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = self._storage.parse_part(message.part)
         if part.owner != self._config.owner:
-            raise RefusedError("This home stores only claims of its own owner.")
+            raise RefusedError("This node stores only claims of its own owner.")
         missing = await self._store.missing(list(part.sizes))
         if missing and not await self._offloader.complete(part, missing):
-            raise ChangedError(f"{len(missing)} blocks of this claim did not reach the home.", "Put the file again.")
+            raise ChangedError(f"{len(missing)} blocks of this claim did not reach the node.", "Put the file again.")
         await self._store.claim(part)
         if await self._store.missing(list(part.sizes)):  # before the claim kept them, none was
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")

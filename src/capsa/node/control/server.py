@@ -68,7 +68,7 @@ class Shutdown:
     def check(self) -> None:
         """Raise `UnreachableError` once the owner has asked: a command must wait for the next node."""
         if self._asked.is_set():
-            raise UnreachableError("This node is ending.")
+            raise UnreachableError("This node is stopping.")
 
     async def asked(self) -> bool:
         """Wait for the request; return whether the node is to start again."""
@@ -141,7 +141,7 @@ class CommandHandlers(Component):
             self._departure.check_stays()
             if self._config.read_only:
                 raise DiskError(
-                    "The disk of this home is mounted read-only: files can be listed and read, but not stored.",
+                    "The data directory's disk is mounted read-only: files can be listed and read, but not stored.",
                     "Mount it for writing again. The system log shows whether the disk failed.",
                 )
         return await handler(session, message, payload)
@@ -178,7 +178,7 @@ class CommandHandlers(Component):
 
     async def _end(self, session: Session, message: c.End, payload: memoryview) -> Answer:
         if not self._config.serving:
-            raise RefusedError("No node runs in this home.", "Start one with 'capsa up'.")
+            raise RefusedError("The node is not running.", "Start one with 'capsa up'.")
         self._shutdown.ask(again=message.again)
         return c.Done(), ()
 

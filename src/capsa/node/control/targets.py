@@ -85,7 +85,7 @@ class TargetHandlers(Component):
             return job.progress.report(is_done=False), ()
         self._jobs.pop(message.ticket, None)
         if job.running.cancelled():
-            raise LostConnectionError("This node is ending.")
+            raise LostConnectionError("This node is stopping.")
         if job.failure is not None:
             raise job.failure
         return job.progress.report(is_done=True), ()

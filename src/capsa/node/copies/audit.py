@@ -282,7 +282,7 @@ class Auditor(Component):
         with self._copies.asking() as asking:
             listed = {digest async for digest in list_parts(session, timeout=self._timing.ask)}
             if gone := {part.digest: part.held for part in known if part.digest not in listed}:
-                _log.warning("node %s lost %d claims of this home, and their blocks", node.hex()[:8], len(gone))
+                _log.warning("node %s lost %d claims of this node, and their blocks", node.hex()[:8], len(gone))
                 await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
         missing += sum(part.held.bit_count() for part in known if part.digest not in listed and part.confirmed)
         _, more = await self._prove(node, [part for part in known if part.digest in listed])

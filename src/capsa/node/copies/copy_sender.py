@@ -169,7 +169,7 @@ class CopySender(Component):
             if not (lacking := await ask(session, indexes)):
                 return None
             if (as_home or part.home == self._config.node) and node in self._blocks.refusing(pages=part.is_of_pages):
-                raise NoSpaceError("This node had no room for blocks of this home.")
+                raise NoSpaceError("This node had no space for this computer's blocks.")
             size = await self._transfer(session, delivery, lacking, unread, fetch=as_home)
             if any(part.ids[index] not in unread for index in await ask(session, lacking)):
                 raise ProtocolError("A node says that it stored blocks, but does not have them.")

@@ -198,7 +198,7 @@ class Offloader(Component):
                 if claims := short & await self._on_disk(self._offloaded.of_part, digest):
                     with suppress(UnreachableError):  # the rest comes when its holders are back
                         await self._fetch_back(await self._storage.load_part(digest), claims)
-                        _log.info("offloaded blocks are kept at home again: too few other nodes have them")
+                        _log.info("offloaded blocks are kept locally again: too few other nodes have them")
 
     # --- for commands
 
@@ -409,7 +409,7 @@ class Offloader(Component):
         Of what was offloaded, another node gets a copy in its place; a store that was lost is refilled. The node may
         ask again.
         """
-        refused = RefusedError("Too few other nodes have these blocks, which are not at home.", "Ask again later.")
+        refused = RefusedError("Too few other nodes have these blocks, which have no local copy.", "Ask again later.")
         if digest == self._relied_on or await self._on_disk(self._state.value, REFILLING) == EMPTIED:
             raise refused
         claims = await self._on_disk(self._offloaded.of_part, digest)

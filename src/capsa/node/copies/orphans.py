@@ -96,7 +96,7 @@ class OrphanRepair(Component):
         """Bytes of copies made since the node started, by owner."""
         self._repairing = asyncio.Lock()
         self._worker = PeriodicWorker(
-            self._attend, pause=self._timing.replicate, log=_log, failure="copies for absent homes postponed"
+            self._attend, pause=self._timing.replicate, log=_log, failure="copies for offline owners postponed"
         )
         self._hurried: dict[OwnerId, asyncio.Event] = {}
         """Owners for whom `hurry` was called, and what to set afterwards."""
@@ -120,7 +120,7 @@ class OrphanRepair(Component):
 
     async def audit(self) -> None:
         """Compare what other nodes hold for absent owners with what they should, until cancelled."""
-        failure = "could not compare copies for absent homes"
+        failure = "could not compare copies for offline owners"
         await PeriodicWorker(self._compare_inventories, pause=self._timing.confirm, log=_log, failure=failure).run()
 
     # --- which parts are due

@@ -128,7 +128,7 @@ class Rebalancer(Component):
     async def _evict(self, session: Session, message: Evict, payload: memoryview) -> Answer:
         owners = {OwnerId(owner) for owner in message.owners}
         if self._config.owner in owners:
-            raise RefusedError("This home's own files cannot be evicted.", "'capsa rm' removes files.")
+            raise RefusedError("Your own files cannot be evicted.", "'capsa rm' removes files.")
         if owners:
             changed = self.evicted - owners if message.undo else self.evicted | owners
             if len(changed) > LIST_MAX:
@@ -338,7 +338,7 @@ class Rebalancer(Component):
                 try:
                     await self._let_go(part, found, new)
                 except CapsaError as error:
-                    _log.debug("a home does not do without this node for now: %s", error.message)
+                    _log.debug("an owner's node still needs this node: %s", error.message)
                     needed.update(new)
             # From now on, no node that leaves as well may rely on this one.
             departure.left_behind |= _blocks_at(part, found.ready)

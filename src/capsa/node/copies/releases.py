@@ -54,7 +54,7 @@ class PendingReleases(Component):
         """Return a release that a command hands in. `RefusedError` on another owner's, else as `ReleaseNote.parse`."""
         note = ReleaseNote.parse(signed, self._config.network)
         if note.owner != self._config.owner:
-            raise RefusedError("This home releases only claims of its own owner.")
+            raise RefusedError("This node releases only claims of its own owner.")
         return note
 
     def wake(self) -> None:

@@ -256,7 +256,7 @@ class PublicationKeeper(Component):
     async def _publish(self, session: Session, message: Publish, payload: memoryview) -> Answer:
         value = SignedPublication.parse(message.value, self._config.network)
         if value.owner != self._config.owner:
-            raise RefusedError("This home publishes only what its own owner signed.")
+            raise RefusedError("This node publishes only what its own owner signed.")
         if value.digest not in self._current():
             own = [one for one in self._current().values() if one.owner == value.owner]
             if not all(value.covers(one) for one in own):

@@ -43,9 +43,9 @@ class Duplicates:
         """Raise `RefusedError` if this home runs twice: nothing may be signed or stored for its owner then."""
         if self.found:
             raise RefusedError(
-                "Another process uses a copy of this home, so neither stores anything new.",
-                "End one of the two and delete its copy of the home, then restart the other. For a second device, make "
-                "a home of its own with 'capsa recover'.",
+                "Another process uses a copy of this data directory, so neither stores anything new.",
+                "Stop one of the two and delete its copy of the data directory, then restart the other. For a second "
+                "device, create a separate data directory with 'capsa recover'.",
             )
 
     # --- this node, asked by a peer
@@ -64,7 +64,7 @@ class Duplicates:
             except SignatureError:
                 raise ProtocolError("A peer reported a duplicate of this node, but its proof is invalid.") from None
             if not self.found:
-                _log.error("another process uses a copy of this home: this node stores nothing new")
+                _log.error("another process uses a copy of this data directory: this node stores nothing new")
             self.found = True
         return Present(prove_presence(self._config.device, network, boot=self._boot, other=message.boot))
 

@@ -71,7 +71,7 @@ class Members(Component):
         founding = next((blob for blob in config.credentials if decode_signed(blob).kind == KIND_FOUNDING), None)
         if founding is None or blake3(founding).digest() != config.network:
             raise HomeError(
-                "This home is damaged: its file 'papers' lacks the founding statement.",
+                "This data directory is damaged: its file 'papers' lacks the founding statement.",
                 "Restore it from a backup.",
             )
         self.founding = founding
@@ -476,7 +476,7 @@ class Members(Component):
             if alarm not in self._warned:
                 _log.warning("one invite admitted several owners: %s", ", ".join(map(self.name_of, alarm.owners)))
         for owner, device in forks - self._warned:
-            line = "two copies of a home have each added to its list of files: node %s of %s"
+            line = "two copies of a data directory have each changed its catalog: node %s of %s"
             _log.warning(line, device.hex()[:8], self.name_of(owner))
         self._warned |= {*alarms, *forks}
 

@@ -62,7 +62,7 @@ class ChainKeeper(Component):
             try:
                 await self._on_disk(self._write, self.own)
             except (NoSpaceError, DiskError) as error:  # it is kept with the next head
-                _log.warning("could not note a head of another copy of this home: %s", error.message)
+                _log.warning("could not note a head of another copy of this data directory: %s", error.message)
 
     def _foreign(self, heads: Sequence[Head]) -> list[Head]:
         return [head for head in heads if self._state.value(_name(head.digest)) is None]

@@ -235,7 +235,7 @@ class ClaimRecords:
         """
         if self.database.among(_GONE, recorded, _DUE):
             raise ChangedError(
-                "Another command of this home has finished or cancelled one of these puts.",
+                "Another command on this computer has finished or cancelled one of these puts.",
                 "Run the command again.",
             )
         self._close(recorded)

@@ -140,6 +140,8 @@ def _own_errors() -> Iterator[None]:
     try:
         yield
     except apsw.FullError as error:
-        raise NoSpaceError("The disk of this home is full.", "Free some space on it.") from error
+        raise NoSpaceError("The data directory's disk is full.", "Free some space on it.") from error
     except apsw.Error as error:
-        raise DiskError(f"The home's state.db cannot be used ({error}).", "Check the disk of the home.") from error
+        raise DiskError(
+            f"The data directory's state.db cannot be used ({error}).", "Check the data directory's disk."
+        ) from error

@@ -73,7 +73,7 @@ class State:
     def _prepare(self) -> None:
         [(version,)] = self.database.rows("PRAGMA user_version")
         if int(str(version)) > VERSION:
-            raise HomeError("This home was written by a newer capsa.", "Update capsa on this computer.")
+            raise HomeError("This data directory was written by a newer capsa.", "Update capsa on this computer.")
         if int(str(version)) < VERSION:  # else nothing is written: there may be no room
             self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}PRAGMA user_version={VERSION};")
 
@@ -85,8 +85,8 @@ class State:
         and release what its puts had claimed.
         """
         lost = HomeError(
-            "This home is damaged: state.db is missing, which records what this home signed.",
-            "Restore it from a backup of this home, or make a new home with 'capsa recover'.",
+            "This data directory is damaged: state.db is missing, which records what this data directory signed.",
+            "Restore it from a backup of this data directory, or create a new data directory with 'capsa recover'.",
         )
         is_used = bool(disk.names("store"))
         if is_used and STATE_NAME not in disk.names(""):
@@ -101,12 +101,14 @@ class State:
             pins.pin_database(STATE_NAME)
             return state
         except (apsw.NotADBError, apsw.CorruptError):
-            raise HomeError("This home is damaged: state.db cannot be read.", "Restore it from a backup.") from None
+            raise HomeError(
+                "This data directory is damaged: state.db cannot be read.", "Restore it from a backup."
+            ) from None
         except (apsw.FullError, apsw.IOError) as error:
             # Opening takes room for SQLite's own files, and the lack of it can look as if the disk had failed.
             if isinstance(error, apsw.FullError) or _is_full(disk):
-                raise NoSpaceError("The disk of this home is full.", "Free some space on it.") from error
-            raise DiskError(f"The home's state.db cannot be opened ({error}).", "Check the disk.") from error
+                raise NoSpaceError("The data directory's disk is full.", "Free some space on it.") from error
+            raise DiskError(f"The data directory's state.db cannot be opened ({error}).", "Check the disk.") from error
 
     def close(self) -> None:
         self.database.close()

@@ -159,7 +159,7 @@ class Collector(Component):
     async def hindrance(self) -> str:
         """Return why nothing may be collected now; empty if it may."""
         if self._duplicates.found:
-            return "another process uses a copy of this home"
+            return "another process uses a copy of this data directory"
         refilling = await self._on_disk(self._state.value, REFILLING)
         if refilling and self._members.others():
             return "this node is still fetching its blocks from the other nodes"

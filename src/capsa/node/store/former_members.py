@@ -72,7 +72,10 @@ class FormerMemberClaims(Component):
             if one.ended:
                 if one.owner not in ended_before:
                     name = self._members.name_of(OwnerId(one.owner))
-                    _log.info("%s was no member for too long: what this node keeps for them goes to the bin", name)
+                    _log.info(
+                        "%s left the network too long ago: the data that this node holds for them is moved to the bin",
+                        name,
+                    )
                 await self._segments.end_claims(OwnerId(one.owner))
 
     async def _recall(self) -> tuple[FormerMember, ...]:

@@ -81,7 +81,7 @@ class TargetKeeper(Component, TaskOwner):
         """Start a task that ends with the node at the latest. It must not raise."""
         if self._tasks is None:
             work.close()
-            raise UnreachableError("This node is ending.")
+            raise UnreachableError("This node is stopping.")
         return self._tasks.create_task(work)
 
     def site(self, target: str) -> Site:

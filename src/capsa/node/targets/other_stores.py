@@ -59,7 +59,7 @@ class OtherStoreRecovery(Component):
         await self._members.absorb(Sync(statements=self._valid(state.statements), records=self._valid(state.records)))
         if not (heads := self._own_heads(state.heads)):
             raise NotFoundError(
-                "That store has no list of files of the owner of these recovery words.",
+                "That store has no catalog of the owner of these recovery words.",
                 "Check that they are the right words, or recover from another store.",
             )
         async with open_other_store(
@@ -91,7 +91,7 @@ class OtherStoreRecovery(Component):
                 known = NetworkState((*borrowed.statements, *statements), tuple(records), tuple(heads))
                 return known, state.old_heads.of(self._config.owner)
         except HomeError as error:
-            message = error.message.replace("This home", "That data directory")
+            message = error.message.replace("This data directory", "That data directory")
             raise HomeError(message, "Recover from another store, or from a member.") from None
 
     def _valid(self, blobs: Iterable[bytes]) -> tuple[bytes, ...]:

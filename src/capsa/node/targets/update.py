@@ -198,8 +198,8 @@ class TargetUpdater(Component):
         own = [head for head in heads if head.device == self._members.chain.own.device]
         if own and (root := own[-1].root_id) and await store.missing([root]):
             raise IntegrityError(
-                "The target keeps its last state, because this computer has lost its newest list of files.",
-                "Run 'capsa doctor'. To go on from the target, use 'capsa --home DIR recover --from'.",
+                "The target keeps its last state, because this computer has lost its newest catalog.",
+                "Run 'capsa doctor'. To recover from the target, use 'capsa --home DIR recover --from'.",
             )
 
     async def _copy_all(self, site: Site, store: TargetStore, copy: _Copy, progress: Progress) -> list[Head]:

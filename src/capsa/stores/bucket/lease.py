@@ -219,7 +219,8 @@ class Lease:
                 if other.node != own.node:
                     raise _taken(other.node)
                 raise RefusedError(
-                    "A copy of this home already uses the bucket's prefix.", "Stop that node, or delete this copy."
+                    "A copy of this data directory already uses the bucket's prefix.",
+                    "Stop that node, or delete this copy.",
                 )
 
     async def _list(self) -> set[Writer]:
@@ -248,7 +249,8 @@ class Lease:
         if await self._context.run(Lane.READ, self._context.table.highest):
             raise BucketRefusedError(
                 "The bucket has none of this node's objects.",
-                "Check --store and the service. If they are gone for good, stop the node and delete the home's store/.",
+                "Check --store and the service. If they are permanently gone, stop the node and delete store/ in the "
+                "data directory.",
             )
         self.found_empty = True
         await self._check_unused()

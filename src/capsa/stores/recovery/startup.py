@@ -136,7 +136,7 @@ def index_failed(error: Exception) -> DiskError:
     """Why the index cannot be used, and what to do."""
     if isinstance(error, DAMAGES):
         return DiskError("The store's index is damaged.", "Stop the node, then run 'capsa doctor --rebuild'.")
-    return DiskError(f"The store's index cannot be read ({error}).", "Check the disk of the home.")
+    return DiskError(f"The store's index cannot be read ({error}).", "Check the data directory's disk.")
 
 
 @contextmanager
@@ -160,7 +160,7 @@ def not_opened(error: Exception) -> CapsaError:
             "Mount it for writing again. The system log shows whether the disk failed.",
         )
     said = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
-    return DiskError(f"The store cannot be opened: {said}.", "Check the disk of the home.")
+    return DiskError(f"The store cannot be opened: {said}.", "Check the data directory's disk.")
 
 
 def is_full(error: Exception) -> bool:

@@ -121,7 +121,7 @@ class SpaceGuard(StoreWrapper):
             free, self._total = await self._workers.run(Lane.READ, self._disk.space)
         except OSError as error:
             raise DiskError(
-                f"The free space of this home's disk cannot be read: {error.strerror}.", "Check the disk."
+                f"The free space of the data directory's disk cannot be read: {error.strerror}.", "Check the disk."
             ) from error
         self._free = min(self._total, free + self._spare())
         self._looked = asyncio.get_running_loop().time()

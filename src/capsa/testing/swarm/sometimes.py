@@ -41,7 +41,7 @@ class Sometimes(StrEnum):
 _SAID: Final = {
     "segment %d: an incomplete tail of %d bytes was removed": Sometimes.TORN_TAIL,
     "node %s sent wrong bytes for a block: session ended": Sometimes.LIAR_CAUGHT,
-    "two copies of a home have each added to its list of files: node %s of %s": Sometimes.FORK_SEEN,
+    "two copies of a data directory have each changed its catalog: node %s of %s": Sometimes.FORK_SEEN,
     "scrubbing found %d damaged blocks": Sometimes.ROT_FOUND,
     "%d damaged blocks on this disk were repaired": Sometimes.MENDED,
     "garbage collection postponed: %s": Sometimes.CLOCK_DOUBTED,

@@ -54,14 +54,18 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
         (check_membership(admitted=True, refusal="x"), OK, "member"),
         (check_membership(admitted=True, refusal="", shut_out=True), ERROR, "probably revoked"),
         (check_membership(admitted=True, refusal="", left=True), WARNING, "has left the network."),
-        (check_membership(admitted=False, refusal=""), WARNING, "accepted this home yet."),
+        (check_membership(admitted=False, refusal=""), WARNING, "accepted this computer yet."),
         (check_membership(admitted=False, refusal="Used up."), WARNING, "(Used up)."),
-        (*check_vanished(6, 8), NOTE, "6 of 8 other nodes went off at once, or this computer is cut off."),
+        (
+            *check_vanished(6, 8),
+            NOTE,
+            "6 of 8 other nodes went offline at once, or this computer has lost its connection.",
+        ),
         (*check_flooding(["Ben"]), WARNING, "statements come from Ben: nobody"),
         (
             *check_follower(leads=True, members=3, follower=False),
             NOTE,
-            "nobody may take over when you are gone: name a member",
+            "nobody can take over if you become unavailable. Name a member",
         ),
         (check_failure(""), OK, "can be stored"),
         (check_failure("The disk failed."), ERROR, "The disk failed."),
@@ -128,7 +132,7 @@ def test_keys_that_are_elsewhere(duplicate: bool, forks: int, alarms: int, found
 
 @pytest.mark.parametrize(
     ("joining", "joined", "says"),
-    [(False, 0, []), (True, 0, ["next backup"]), (False, 10**9, ["have been joined"]), (False, 10**9 - 10**7, [])],
+    [(False, 0, []), (True, 0, ["next backup"]), (False, 10**9, ["have been merged"]), (False, 10**9 - 10**7, [])],
 )
 def test_another_copy_of_this_home_is_told_of_for_a_month(joining: bool, joined: int, says: list[str]) -> None:
     findings = check_copies_of_home(joining=joining, joined=joined, now=10**9 + 60)

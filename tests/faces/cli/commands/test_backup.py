@@ -279,7 +279,7 @@ def test_the_first_command_may_make_the_folder_and_the_second_runs_even_if_it_fa
     after = ("--after", 'echo "$CAPSA_EXIT $CAPSA_KEY ${#CAPSA_SNAPSHOT}" >> told')
     ann("backup", "dump", "--before", "mkdir dump && echo rows > dump/db", *after)
     failed = ann("backup", "dump", "--before", "echo more > dump/new; exit 3 # password", *after, code=1)
-    assert "exit code 3" in failed.stderr
+    assert "exited with status 3" in failed.stderr
     assert "password" not in failed.stderr
     assert (ann.keys(), (ann.folder / "told").read_text()) == ({"dump/db"}, "0 dump 8\n1 dump 0\n")
 
@@ -318,7 +318,7 @@ def test_keys_with_a_passphrase_need_a_lasting_way_before_anything_is_scheduled(
     ann.backup("--daily", "03:00", *given)
     assert (night(ann).problem, ann("ls", code=9).code) == ("", 9)
     file.rename(tmp_path / "unplugged")
-    assert "does not open the keys" in night(ann).problem
+    assert "does not unlock the keys" in night(ann).problem
     (tmp_path / "unplugged").rename(file)
     ann("lock", "--unattended")
     assert night(ann).locked

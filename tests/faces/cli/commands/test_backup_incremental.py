@@ -160,7 +160,7 @@ def test_a_backup_of_a_subfolder_hides_no_change_from_the_backup_around_it(ann, 
 
 def test_a_folder_that_is_refused_gets_no_snapshot(ann):
     write(ann.home, {"inner/file": "x"})
-    assert "belongs to a capsa home" in ann("backup", ann.home / "inner", "--as", "other", code=7).stderr
+    assert "is part of a capsa data directory" in ann("backup", ann.home / "inner", "--as", "other", code=7).stderr
     assert not ann.snapshots()
 
 

@@ -314,4 +314,4 @@ def test_compact_says_what_keeps_unused_bytes(ann):
     ann("share", "docs/many/0")
     done = ann("compact")
     assert done.last["pinned"] > 500 * KIB > done.last["freed"]
-    assert "lie beside files that stay in place" in " ".join(done.stderr.split())
+    assert "share packs with files that cannot be repacked" in " ".join(done.stderr.split())

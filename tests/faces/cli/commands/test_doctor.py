@@ -125,7 +125,7 @@ BREAKAGES: list[tuple[str, Callable[[Path], object], str, str]] = [
     ("files", lambda home: (home / "keys" / "device").unlink(), "error", "keys/device"),
     ("identity", lambda home: (home / "keys" / "device").write_text("short"), "error", "device"),
     ("identity", lambda home: (home / "keys" / "device").write_bytes(b"\xff" * 40), "error", "device"),
-    ("identity", other_device, "error", "another home"),
+    ("identity", other_device, "error", "another data directory"),
     ("identity", lambda home: (home / "papers").write_bytes(b"rot"), "error", "papers"),
     ("identity", lambda home: (home / "home.json").write_bytes(b"{"), "error", "home.json"),
     ("files", lambda home: shutil.rmtree(home / "keys"), "error", "keys/device"),

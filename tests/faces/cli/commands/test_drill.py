@@ -98,7 +98,7 @@ def test_a_drill_passes_then_finds_a_holder_off_a_kit_outdated_and_a_copy_rotted
             assert lost.documents[0] == {"key": "things/film", "reason": "lost", "snapshot": ""}
             status = run_well(ann, "status").last
             assert (status["health"], status["drilled"]) == ("degraded", drilled)
-            assert "failed: 1 file did not come back" in " ".join(status["reasons"])
+            assert "failed: 1 file could not be recovered" in " ".join(status["reasons"])
             run_well(ann, "repair")
             with capsa.Client(ann) as home:
                 assert home.drill().outcome == "passed"

@@ -18,7 +18,7 @@ def test_a_computer_leaves_and_everybody_keeps_all_copies(tmp_path: Path) -> Non
         run_well(ann, "put", "-", "--as", "film", stdin=content)
         run_well(cleo, "put", "-", "--as", "own", stdin=content[:200_000])
         stuck = run(cleo, "leave", "--yes")
-        assert stuck.code == 7 and "No other node takes" in stuck.stderr
+        assert stuck.code == 7 and "No other node accepts" in stuck.stderr
         assert run_well(cleo, "leave", "--undo").last["left"] is False
 
         network.nodes["eve"].stop()

@@ -56,7 +56,7 @@ def test_a_file_that_must_stay_is_refused_with_the_reason(network: Network, tmp_
     run_well(network.ann, "put", "-", "--as", key, stdin=noise(SIZE, key))
     refused = run(network.ann, "offload", key)
     assert refused.code == 6
-    assert "It must be on 3 other nodes, and is on 2: nothing was deleted here." in refused.stderr
+    assert "It needs to be on 3 other nodes, but is on 2, so nothing was deleted here." in refused.stderr
     assert run(network.ann, "offload", tmp_path.name).code == 3
     assert run(network.ann, "offload", "-r", "").code == 2
     assert run_well(network.ann, "info", key).last["copies"]["durable"] == 3

@@ -93,7 +93,7 @@ def test_a_friends_data_directory_restores_the_owners_files_and_is_only_read(los
     before = tree(lost / "ben")
     found = recover(lost, lost / "ben")
     assert (found.code, found.last["files"], tree(lost / "ben")) == (0, 2, before)
-    assert "The newest list of your files" in found.last["warnings"][0] and "At least" not in str(found.last)
+    assert "Your newest catalog" in found.last["warnings"][0] and "At least" not in str(found.last)
     shutil.rmtree(lost / "ben")
     assert restored(lost) == FILES
     assert run_well(lost / "new", "status").last["bytes"] < len(BENS), "Ben's own file was not copied"
@@ -198,6 +198,6 @@ def test_what_cannot_be_used_is_named_and_leaves_no_home(lost):
     assert "different networks" in refusal(recover(lost, lost / "stranger"), lost)
     card = (lost / "kit.txt").read_text().splitlines()[1]
     (lost / "wrong.txt").write_text(f"{phrase_of(secret_of('owner eve'))}\n{card}\n")
-    assert "no list of files of the owner" in refusal(recover(lost, ben, kit="wrong.txt"), lost)
+    assert "no catalog of the owner" in refusal(recover(lost, ben, kit="wrong.txt"), lost)
     (ben / "state.db").unlink()
     assert "That data directory is damaged" in refusal(recover(lost, ben), lost)

@@ -28,7 +28,7 @@ def test_a_cap_goes_from_one_owner_to_another_by_file(network: Network, key: str
     words = [word for word in command(network.ann, "share", key) if word != "--json"]
     with (tmp_path / "cap").open("wb") as file:
         told = subprocess.run(words, stdout=file, stderr=subprocess.PIPE, check=True).stderr.decode()
-    assert "cannot be taken back" in told
+    assert "cannot be revoked" in told
     assert told.count("\n") == 1
     cap = (tmp_path / "cap").read_text()
     assert cap.startswith("capsa-cap:")

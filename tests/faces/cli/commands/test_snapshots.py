@@ -118,7 +118,7 @@ def test_what_is_removed_is_named_where_snapshots_show_it_and_goes_there_too(net
         put(network, tmp_path / "past", {"diary": f"secret {number}", "other": "stays"})
         run_well(network.ann, "snapshot", "past", "--name", f"past {number}")
     removed = run_well(network.ann, "rm", "past/diary")
-    assert "Still shown by 3 snapshots, the last 'past 2' of " in removed.stderr
+    assert "Still in 3 snapshots, the last 'past 2' of " in removed.stderr
     assert run_well(network.ann, "ls", "past/diary", "--at", "past 1").documents
     run_well(network.ann, "put", str(tmp_path / "past" / "other"), "--as", "past/kept", "--retain", "1d")
     assert run(network.ann, "rm", "--from-snapshots", "past/diary", "past/kept").code == 7

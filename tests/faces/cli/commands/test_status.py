@@ -141,7 +141,10 @@ def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
     told = replace(FINE, slowed=(SlowedOwner(NODE, "Ben\n", ("requests",)), SlowedOwner(NODE, "", ("heads",))))
     [line] = [line for line in lines_of(told, CARED, LOCKED, 200) if "slowed " in line]
     names = "Ben\\x0a, aaaqeayeauda"
-    assert line == f"  slowed     {names}: asks too much of this computer; 'capsa revoke NAME' ends a membership"
+    assert (
+        line
+        == f"  slowed     {names}: rate-limited for sending too many requests; 'capsa revoke NAME' ends a membership"
+    )
 
 
 def test_the_verdict_comes_first_and_then_what_to_do() -> None:
@@ -178,14 +181,14 @@ def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> No
 
 @pytest.mark.gate
 def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
-    reason = "No node runs, so 1 folder is not kept. Start the node with 'capsa up'."
+    reason = "No node is running, so 1 folder is not being backed up. Start the node with 'capsa up'."
     assert reason not in alone("status")[1][-1]["reasons"]
     (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
     assert reason in alone("status")[1][-1]["reasons"]
 
 
 def test_copies_are_not_called_complete_without_the_store():
-    lines = lines_of(replace(FINE, failure=f"The home's store {MISPLACED}."), CARED, OPEN, 200)
+    lines = lines_of(replace(FINE, failure=f"The data directory's store {MISPLACED}."), CARED, OPEN, 200)
     assert "  copies     not known until the node is restarted" in lines
 
 

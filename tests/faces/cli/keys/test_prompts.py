@@ -49,7 +49,7 @@ def test_a_new_passphrase_is_typed_twice_alike_and_then_asked_for(tmp_path: Path
     with AtTerminal(home, "ls") as terminal:
         terminal.expect(f"Passphrase of {home}: ")
         terminal.type("wrong")
-        terminal.expect("does not open")
+        terminal.expect("does not unlock")
         terminal.expect("Passphrase of")
         terminal.type(f"{SECRET}\na second line that was pasted with it")
         assert terminal.end() == 0

@@ -19,13 +19,13 @@ def masker() -> Masker:
 @pytest.mark.parametrize(
     "text",
     [
-        "2026-12-20 18:27:31,800 INFO capsa: The node ended after 3 s. SIGTERM was received.",
+        "2026-12-20 18:27:31,800 INFO capsa: The node stopped after 3 s. SIGTERM was received.",
         "The disk failed, and nothing new is stored: No space left on device.",
         "capsa 0.1.0 (commit 0a1b2c3d4e, changed) started",
         "capsa 0.3.0.dev0 (commit 0a1b2c3d4e) started",
         f"node {NODE.hex()[:8]} did not answer when asked for a block",
         "ended a session with tcp://127.0.0.1:4747",
-        "capsa.toml is in order.",
+        "capsa.toml is valid.",
     ],
 )
 def test_what_capsa_says_stays(masker: Masker, text: str) -> None:

@@ -81,7 +81,12 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
         return Examination(found.all)
     if found.hopeless:
         found.add(
-            Finding("network", Level.NOTE, "The network was not checked.", "Correct the errors of this home first.")
+            Finding(
+                "network",
+                Level.NOTE,
+                "The network was not checked.",
+                "Correct the errors of this data directory first.",
+            )
         )
         return Examination(found.all)
     verdict = None

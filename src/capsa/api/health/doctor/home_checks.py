@@ -79,8 +79,8 @@ def check_identity(root: Path) -> Finding:
     home.credentials()
     if home.device().node != home.node:
         raise HomeError(
-            "The device key in this home belongs to another home.",
-            "Restore keys/device, or make a new home with 'capsa recover'.",
+            "The device key in this data directory belongs to another data directory.",
+            "Restore keys/device, or create a new data directory with 'capsa recover'.",
         )
     return Finding("identity", Level.OK, "The device key and the membership certificates can be read.")
 

@@ -51,20 +51,23 @@ def check_files(files: HomeFiles) -> Finding:
         return Finding(
             _FILES,
             Level.ERROR,
-            f"Files are missing from the home {files.folder}: {listed(files.missing)}.",
+            f"Files are missing from the data directory {files.folder}: {listed(files.missing)}.",
             "Move it back if you have it. Then run 'capsa restart', or 'capsa up' if no node runs: the node fetches "
             "what it lacks from other nodes."
             if list(files.missing) == ["store"]
-            else "Restore the home from a backup, or make a new one with 'capsa recover' and the recovery words.",
+            else (
+                "Restore the data directory from a backup, or make a new one with 'capsa recover' and the recovery "
+                "words."
+            ),
         )
     if files.unreadable:
         return Finding(
             _FILES,
             Level.ERROR,
-            f"This user cannot read {listed(files.unreadable)} in the home {files.folder}.",
-            "Run capsa as the user that owns the home, or give these files to this user with 'chown'.",
+            f"This user cannot read {listed(files.unreadable)} in the data directory {files.folder}.",
+            "Run capsa as the user that owns the data directory, or give these files to this user with 'chown'.",
         )
-    return Finding(_FILES, Level.OK, f"The home {files.folder} is complete.")
+    return Finding(_FILES, Level.OK, f"The data directory {files.folder} is complete.")
 
 
 def check_permissions(files: HomeFiles) -> Finding:
@@ -76,7 +79,10 @@ def check_permissions(files: HomeFiles) -> Finding:
             f"Other users of this computer can read or change {listed(files.open_to_others)}.",
             f"Run: chmod -R go-rwx {shlex.quote(files.folder)}"
             if files.keeps_permissions
-            else "This disk has no file permissions: mount it for your user only, or move the home to another disk.",
+            else (
+                "This disk has no file permissions: mount it for your user only, or move the data directory to "
+                "another disk."
+            ),
         )
     if files.foreign:
         return Finding(
@@ -106,26 +112,32 @@ def check_settings(*, problem: str, remedy: str) -> Finding:
     """Report a `problem` when `capsa.toml` was read, or none."""
     if problem:
         return Finding("settings", Level.ERROR, problem, remedy)
-    return Finding("settings", Level.OK, "capsa.toml is in order.")
+    return Finding("settings", Level.OK, "capsa.toml is valid.")
 
 
 def check_process(process: Process) -> Finding:
     """Check that the home's node runs, and that the process which holds the home answers."""
     if process.serving:
-        return Finding("node", Level.OK, "The node runs.")
+        return Finding("node", Level.OK, "The node is running.")
     if process.answers:
-        return Finding("node", Level.NOTE, "Another command uses this home, and no node runs.", "Run 'capsa up'.")
+        return Finding(
+            "node",
+            Level.NOTE,
+            "Another command is using this data directory, and the node is not running.",
+            "Run 'capsa up'.",
+        )
     if process.held:
         return Finding(
             "node",
             Level.ERROR,
             f"{process.holder} It does not answer.",
-            "Wait a minute: it may be starting or ending. If it still does not answer, end it and run 'capsa up'.",
+            "Wait a minute, because it may be starting or stopping. If it still does not answer, stop it and run "
+            "'capsa up'.",
         )
     return Finding(
         "node",
         Level.NOTE,
-        "No node runs in this home: other members cannot fetch the files that it stores for them.",
+        "The node is not running, so other members cannot fetch the files that it stores for them.",
         "Run 'capsa up'.",
     )
 
@@ -133,13 +145,13 @@ def check_process(process: Process) -> Finding:
 def check_database(name: str, *, problem: str, precious: bool) -> Finding:
     """Report on a database of the home. A `precious` one cannot be rebuilt from what is on the disk."""
     if not problem:
-        return Finding(name, Level.OK, f"{name} is in order.")
+        return Finding(name, Level.OK, f"{name} is intact.")
     if precious:
         return Finding(
             name,
             Level.ERROR,
             f"{name} is damaged ({problem}).",
-            "Check the disk. Then restore the file from a backup, or make a new home with 'capsa recover'.",
+            "Check the disk. Then restore the file from a backup, or create a new data directory with 'capsa recover'.",
         )
     return Finding(
         name,
@@ -153,16 +165,17 @@ def no_access(folder: str, names: Sequence[str] = (), *, owner: str, user: str, 
     """Return the error for a `user` who may not read or write these files of a home, which belong to `owner`."""
     if others_home:
         return HomeError(
-            f"The home {folder} belongs to {owner}, and {user} may not use it.",
-            f"Run capsa as {owner}, or name another home with --home.",
+            f"The data directory {folder} belongs to {owner}, and {user} may not use it.",
+            f"Run capsa as {owner}, or name another data directory with --home.",
         )
     if owner == user:
         return HomeError(
-            f"{user} has no permission to use {listed(names)} in the home {folder}.",
+            f"{user} has no permission to use {listed(names)} in the data directory {folder}.",
             f"Run: chmod -R u+rwX {shlex.quote(folder)}",
         )
     return HomeError(
-        f"{owner} owns {listed(names)} in the home {folder}, and {user} may not use it.", _give_back(folder, user)
+        f"{owner} owns {listed(names)} in the data directory {folder}, and {user} may not use it.",
+        _give_back(folder, user),
     )
 
 

@@ -44,32 +44,32 @@ class DiskFacts(Struct, frozen=True):
 def check_disk(disk: DiskFacts) -> Finding:
     """Check that there is room, and that the disk is fit for a home."""
     if disk.read_only:
-        return Finding("disk", Level.ERROR, "The disk of this home is read-only.", "Mount it for writing.")
+        return Finding("disk", Level.ERROR, "The data directory's disk is read-only.", "Mount it for writing.")
     used = _percent(disk.total - disk.free, disk.total)
     if used >= DISK_FULL_PERCENT:
         return Finding(
             "disk",
             Level.ERROR,
-            f"The disk of this home is {used} % full: from {DISK_FULL_PERCENT} % on, nothing new is stored.",
+            f"The data directory's disk is {used} % full. Nothing new is stored once it is {DISK_FULL_PERCENT} % full.",
             "Free some space on it.",
         )
     if disk.inodes and _percent(disk.inodes - disk.inodes_free, disk.inodes) >= INODES_TIGHT_PERCENT:
         return Finding(
             "disk",
             Level.WARNING,
-            "The disk of this home is almost out of inodes: it can hold few more files.",
+            "The data directory's disk is almost out of inodes, so it can hold only a few more files.",
             "Remove small files from it.",
         )
     if used >= DISK_TIGHT_PERCENT:
-        return Finding("disk", Level.WARNING, f"The disk of this home is {used} % full.", "Free some space on it.")
+        return Finding("disk", Level.WARNING, f"The data directory's disk is {used} % full.", "Free some space on it.")
     if disk.file_system in _NETWORK_FILE_SYSTEMS:
         return Finding(
             "disk",
             Level.WARNING,
-            f"The home is on a network file system ({disk.file_system}): locks and fsync may not work.",
-            "Move the home to a disk of this computer.",
+            f"The data directory is on a network file system ({disk.file_system}): locks and fsync may not work.",
+            "Move the data directory to a disk of this computer.",
         )
-    return Finding("disk", Level.OK, f"The disk of this home is {used} % full.")
+    return Finding("disk", Level.OK, f"The data directory's disk is {used} % full.")
 
 
 def check_versioning(*, versioned: bool) -> list[Finding]:
@@ -113,7 +113,7 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -
             "capacity",
             Level.NOTE,
             "Nearly all of the space for others is used.",
-            "Offer more with 'capsa up --capacity', if the disk has room.",
+            "Offer more with 'capsa up --capacity', if the disk has free space.",
         )
     return Finding("capacity", Level.OK, f"{_percent(used, capacity)} % of the space for others is used.")
 
@@ -141,7 +141,7 @@ def check_clock(now: float, *, newest_file: float = 0.0, ahead: Sequence[float] 
         return Finding(
             "clock",
             Level.WARNING,
-            "The clock of this computer was set back, or is wrong: a file of this home was changed "
+            "The clock of this computer was set back, or is wrong: a file of this data directory was changed "
             f"{_span(newest_file - now)} in the future.",
             remedy,
         )

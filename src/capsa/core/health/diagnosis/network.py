@@ -21,9 +21,9 @@ _TOLD_SECONDS: Final = 30 * 86400
 
 SHUT_OUT: Final = "Members refuse this computer: it was probably revoked, and nothing that it stores reaches them."
 RESCUE: Final = (
-    "Check that with 'capsa members --all' on another computer. Before you delete this home, run 'capsa get -r . -o "
-    "rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a new "
-    "home; if you were revoked yourself, ask for a new invite."
+    "Check that with 'capsa members --all' on another computer. Before you delete this data directory, run 'capsa get "
+    "-r . -o rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a "
+    "new data directory; if you were revoked yourself, ask for a new invite."
 )
 
 
@@ -55,7 +55,7 @@ def check_port(address: str, *, problem: str) -> Finding:
             "port",
             Level.ERROR,
             f"The node cannot listen on {address}: {problem}.",
-            "End the program that uses this port, or choose another port with 'capsa up --listen'.",
+            "Stop the program that uses this port, or choose another port with 'capsa up --listen'.",
         )
     return Finding("port", Level.OK, f"The node can listen on {address}.")
 
@@ -104,7 +104,7 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
 def check_router(state: str, addresses: Sequence[str], sentence: str, advice: str) -> Finding:
     """Check that the router forwards the port, as its owner wants; the arguments are those of a `RouterReport`."""
     if state == "open":
-        return Finding("router", Level.OK, f"{sentence} Outside it is {listed(addresses)}.", advice)
+        return Finding("router", Level.OK, f"{sentence} The public address is {listed(addresses)}.", advice)
     if state == "elsewhere":
         advice = "If it is your own: start once with 'capsa up --map-port off', then with 'capsa up --map-port on'."
     return Finding("router", Level.WARNING if state == "failed" else Level.NOTE, sentence, advice)
@@ -169,7 +169,7 @@ def _check_silence(peers: Sequence[Peer]) -> Finding:
             _PEERS,
             Level.NOTE,
             f"{len(alive)} of {count_of(len(peers), 'other node')} answer; no answer from: {listed(silent)}{more}.",
-            "Computers at home are often off. If one stays away, other nodes get the copies that it had.",
+            "Personal computers are often switched off. If one stays offline, its copies are replaced on other nodes.",
         )
     return Finding(
         _PEERS, Level.OK, f"{count_of(len(alive), 'other node')} {'answers' if len(alive) == 1 else 'answer'}."
@@ -184,7 +184,7 @@ def check_vanished(vanished: int, others: int) -> list[Finding]:
         Finding(
             "connection",
             Level.NOTE,
-            f"{vanished} of {others} other nodes went off at once, or this computer is cut off.",
+            f"{vanished} of {others} other nodes went offline at once, or this computer has lost its connection.",
         )
     ]
 
@@ -210,17 +210,17 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
             "membership",
             Level.WARNING,
             "This computer has left the network.",
-            "Its home folder can be deleted. To come back, run 'capsa recover' in a new one.",
+            "Its data directory can be deleted. To rejoin, run 'capsa recover' with a new one.",
         )
     if shut_out:
         return Finding("membership", Level.ERROR, SHUT_OUT, RESCUE)
     if admitted:
-        return Finding("membership", Level.OK, "This home is a member of its network.")
+        return Finding("membership", Level.OK, "This computer is a member of its network.")
     because = f" ({refusal.rstrip('.')})" if refusal else ""
     return Finding(
         "membership",
         Level.WARNING,
-        f"No member has accepted this home yet{because}.",
+        f"No member has accepted this computer yet{because}.",
         "Run 'capsa up' here while a member's node runs. If the invite was used or has expired, ask for a new one.",
     )
 
@@ -296,9 +296,9 @@ def check_floods(slowed: Sequence[str]) -> list[Finding]:
         Finding(
             "floods",
             Level.WARNING,
-            f"This computer slows down members who ask too much of it: {listed(slowed)}.",
-            "Ask them what their computers do. If it is no mistake, 'capsa revoke NAME' ends their membership, and "
-            "'capsa evict NAME' stores nothing more for them here.",
+            f"This computer is rate-limiting members who send too many requests: {listed(slowed)}.",
+            "Ask them what their computers are doing. If it is deliberate, 'capsa revoke NAME' ends their "
+            "membership, and 'capsa evict NAME' stops storing their data here.",
         )
     ]
 
@@ -335,13 +335,13 @@ def describe_copies(*, joining: bool, joined: int, now: float) -> str:
     """Say what became of another copy of this home, if one was in use within the last month; else return nothing."""
     if joining:
         return (
-            "Another copy of this home was in use, or an old one was put back. The next backup or 'capsa put' joins "
-            "what both stored. Nothing is lost."
+            "Another copy of this data directory was in use, or an old copy was restored. The next backup or "
+            "'capsa put' merges what both stored. Nothing is lost."
         )
     if joined and now - joined < _TOLD_SECONDS:
         return (
-            "Two copies of this home were in use. Both continued the list of files; they have been joined, and nothing "
-            "is lost."
+            "Two copies of this data directory were in use, and both changed the catalog. The changes have been "
+            "merged, and nothing is lost."
         )
     return ""
 
@@ -360,9 +360,9 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
             Finding(
                 "duplicate",
                 Level.ERROR,
-                "Another process uses a copy of this home, so neither stores anything new.",
-                "End one of the two and delete its copy of the home, then restart the other. For a second device, make "
-                "a home of its own with 'capsa recover'.",
+                "Another process uses a copy of this data directory, so neither stores anything new.",
+                "Stop one of the two and delete its copy of the data directory, then restart the other. For a second "
+                "device, create a separate data directory with 'capsa recover'.",
             )
         )
     if forks:
@@ -370,8 +370,10 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
             Finding(
                 "catalogs",
                 Level.WARNING,
-                f"Two copies of a home were in use, and both added to its list of files ({count_of(forks, 'device')}).",
-                "Its next 'capsa put' joins the lists, so that nothing is lost. Use only one copy from now on.",
+                "Two copies of a data directory were in use, and both changed its catalog "
+                f"({count_of(forks, 'device')}).",
+                "The next 'capsa put' there merges the changes, so that nothing is lost. Use only one copy from now "
+                "on.",
             )
         )
     if alarms:
@@ -395,14 +397,17 @@ def check_flooding(names: Sequence[str]) -> list[Finding]:
             "flooding",
             Level.WARNING,
             f"Very many invites or other statements come from {listed(names)}: nobody else may be able to join soon.",
-            "Look at 'capsa members'. Who leads the network can end this: 'capsa revoke NAME --with-invitees'.",
+            "Look at 'capsa members'. The network's leader can stop this with 'capsa revoke NAME --with-invitees'.",
         )
     ]
 
 
 def check_replacement(old: str, successor: str) -> Finding:
     """Report that this computer was to replace another one, whose place a third one got."""
-    message = f"This computer does not replace {old}: {successor} claimed that at the same time, and has its folders."
+    message = (
+        f"This computer does not replace {old}: {successor} replaced it at the same time, and has taken over its "
+        "folders."
+    )
     return Finding("replacement", Level.NOTE, message, "Back them up there, or under other names here.")
 
 
@@ -414,6 +419,7 @@ def check_follower(*, leads: bool, members: int, follower: bool) -> list[Finding
         Finding(
             "succession",
             Level.NOTE,
-            "You lead this network, and nobody may take over when you are gone: name a member with 'capsa succession'.",
+            "You lead this network, and nobody can take over if you become unavailable. Name a member with 'capsa "
+            "succession'.",
         )
     ]

@@ -101,13 +101,13 @@ async def main(options: Namespace, screen: Screen) -> None:
     elif options.action == "remove":
         key = keys.remove(options.name)
         screen.document(_as_json(key))
-        screen.say(f"The key {key.name} is removed. The files that it stored stay.")
+        screen.say(f"The access key {key.name} is removed. The files that it stored are kept.")
     else:
         for key in (found := keys.all()):
             screen.document(_as_json(key))
             screen.result(f"{key.id}  {key.name}: {_allowed(key, now)}")
         if not found:
-            screen.note("There are no keys for programs. 'capsa access add' makes one.")
+            screen.note("There are no access keys. 'capsa access add' creates one.")
 
 
 def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:

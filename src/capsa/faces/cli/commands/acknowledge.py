@@ -49,4 +49,4 @@ async def main(options: Namespace, screen: Screen) -> None:
         stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
         screen.note(f"{stays} Run 'capsa acknowledge' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
     if left:
-        screen.note(f"{count_of(left, 'file')} in other folders went or changed, too: see 'capsa status'.")
+        screen.note(f"Also removed or changed in other folders: {count_of(left, 'file')}. See 'capsa status'.")

@@ -237,7 +237,7 @@ async def _back_up(
             progress(0)
 
         def wait(name: str) -> None:
-            screen.note(safe_line(f"Waiting for the backup or restore of {name} that is running."))
+            screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
         async with nullcontext() if dry_run else progress.watching(connection, wanted=connection.facts.copies + 1):
             done = await backup(
@@ -314,13 +314,13 @@ def _show_places(copies: int, holders: Sequence[str], *, here: bool) -> str:
 def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[str]) -> list[str]:
     notes = [f"--exclude {one!r} matched nothing: check how it is written." for one in done.unmatched if typed]
     notes += [
-        f"No disk is mounted at {key}, so its files are kept. If it is gone for good, add --acknowledge."
+        f"No disk is mounted at {key}, so its files are kept. If it is permanently gone, add --acknowledge."
         for key in done.away
     ]
     if done.pinned:
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
         remedy = f"If that was intended, run: capsa acknowledge {quote(done.key)}"
-        notes.append(f"{changed} went or changed, so the snapshot{pinned} is pinned. {remedy}")
+        notes.append(f"{changed} were removed or changed, so the snapshot{pinned} is pinned. {remedy}")
     if done.late:
         notes.append(
             f"The replaced computer's snapshot{name_snapshot(done.late)} is later than the backup that was restored. "

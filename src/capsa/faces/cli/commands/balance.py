@@ -23,7 +23,9 @@ EXAMPLES: Final = (
     ("capsa balance", "show how much each member stores for you, and you for them"),
     ("capsa --json balance | jq .kept_for", "print only the number of bytes that this computer stores for others"),
 )
-_ESTIMATED: Final = "* Off, or an older capsa: estimated, without the files of your other computers."
+_ESTIMATED: Final = (
+    "* Estimated without the files of your other computers, because this node is offline or runs an older capsa."
+)
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -268,7 +268,7 @@ def _keys_to_restore(options: Namespace) -> list[Spellings]:
     for key in typed:
         Selection.check_named(key)
     if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated
-        raise UsageError("This is a cap, but a key is needed.", "'capsa bin list' shows keys.")
+        raise UsageError("This is a cap, but the path of a stored file is needed.", "'capsa bin list' shows the paths.")
     if len(set(typed)) > 1 and (options.key is not None or options.version is not None or options.recursive):
         raise UsageError("--as, --version and -r are for one file or prefix.", "Restore them one at a time.")
     if not options.recursive:
@@ -304,7 +304,7 @@ async def _empty(options: Namespace, screen: Screen) -> None:
 
 def _losses(emptied: EmptiedBin, targets: list[str]) -> list[str]:
     others = ", ".join(map(safe_line, emptied.members))
-    ends = [f"This ends the way back through this computer for: {others}."] if others else []
+    ends = [f"This also purges the removed files of these members from this computer: {others}."] if others else []
     if emptied.loss is None:
         return [
             *ends,

@@ -41,7 +41,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Rewrite the packs that are mostly unused."""
     if options.all:
-        screen.note("Files that are moved get new caps: their old ones end, unless 'capsa share' gave them.")
+        screen.note("Repacked files get new caps. Their old caps become invalid, unless they came from 'capsa share'.")
     async with at_home(options, keys=True, members=True) as context:
         if options.dry_run:
             done = await preview_compaction(context, puts=options.all)
@@ -55,9 +55,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     if _PINNED_SHARE * done.pinned > done.size:
         puts = "" if options.all else ", stored by 'put' (see --all)"
         screen.note(
-            f"{show_size(done.pinned)} are unused, but lie beside files that stay in place: these are shared, "
-            f"published, retained, only on nodes that are offline or too few{puts}, "
-            "or from another of your computers (run 'capsa compact' there)."
+            f"{show_size(done.pinned)} are unused, but share packs with files that cannot be repacked: those files "
+            f"are shared, published, retained, only on nodes that are offline or too few{puts}, or from another of "
+            "your computers (run 'capsa compact' there)."
         )
 
 

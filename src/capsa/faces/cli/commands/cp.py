@@ -58,7 +58,7 @@ async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) ->
     sources, target = list(dict.fromkeys(options.sources)), options.target
     version = None if move else options.version
     if len(sources) > 1 and not target.endswith(SEPARATOR) and as_key(target):
-        raise UsageError("Several sources need a folder to go into.", "End the last key with a slash.")
+        raise UsageError("With several sources, the destination must be a folder.", "End the last path with a slash.")
     if len(sources) > 1 and version is not None:
         raise UsageError("--version is for one file.", "Copy versions one file at a time.")
     report = _MoveReport(screen, "moved" if move else "copied")

@@ -280,7 +280,7 @@ class _Steps:
             say(f"\n  # {name.title()}, process {self._by_name[name].pid}")
             say(f"  {_own_command()} --home {shlex.quote(home)} status")
         pids = " ".join(str(node.pid) for node in self._nodes if node.running)
-        say(f"\nTo end it:\n\n  kill {pids} && rm -r {shlex.quote(str(self._folder))}")
+        say(f"\nTo stop it:\n\n  kill {pids} && rm -r {shlex.quote(str(self._folder))}")
 
 
 def _own_command() -> str:

@@ -47,17 +47,17 @@ _TARGET_REASONS: Final = {
     Outcome.WAITING: "not on {} yet",
 }
 _TARGET_ENDS: Final = {
-    Outcome.WAITING: "No target that is plugged in has everything. Run 'capsa target sync', then drill again.",
-    Outcome.UNREACHABLE: "The drill cannot tell now. Check that the target is connected, and repeat the drill.",
+    Outcome.WAITING: "No connected target is up to date. Run 'capsa target sync', then repeat the drill.",
+    Outcome.UNREACHABLE: "The drill is inconclusive. Check that the target is connected, and repeat the drill.",
 }
 _ENDS: Final = {
-    Outcome.ABSENT: (Exit.UNREACHABLE, "The drill cannot tell now. Plug in a target, and repeat the drill."),
+    Outcome.ABSENT: (Exit.UNREACHABLE, "The drill is inconclusive. Plug in a target, and repeat the drill."),
     Outcome.PASSED: (Exit.DONE, "The drill passed."),
-    Outcome.EMPTY: (Exit.DONE, "Nothing is stored yet, so there is nothing to try."),
-    Outcome.ALONE: (Exit.UNREACHABLE, "No other computer is in your network, so nothing would come back."),
-    Outcome.NO_COPIES: (Exit.FEWER_COPIES, "Your files were stored without copies, so none would come back."),
+    Outcome.EMPTY: (Exit.DONE, "Nothing is stored yet, so there is nothing to test."),
+    Outcome.ALONE: (Exit.UNREACHABLE, "No other computer is in your network, so nothing could be recovered."),
+    Outcome.NO_COPIES: (Exit.FEWER_COPIES, "Your files were stored without copies, so none could be recovered."),
     Outcome.WAITING: (Exit.FEWER_COPIES, "Some copies are still to be made. Run 'capsa wait', then drill again."),
-    Outcome.UNREACHABLE: (Exit.UNREACHABLE, "The drill cannot tell now. Repeat it when more computers are on."),
+    Outcome.UNREACHABLE: (Exit.UNREACHABLE, "The drill is inconclusive. Repeat it when more computers are online."),
     Outcome.LOST: (Exit.INTEGRITY, "The drill failed. Run 'capsa repair', and store again what it finds lost."),
 }
 _KITS: Final = {
@@ -111,7 +111,7 @@ async def _drill(options: Namespace, screen: Screen, words: str | None) -> Drill
             screen.document(without_empty(asdict(miss), "target"))
             reason = _TARGET_REASONS[miss.reason].format(miss.target) if miss.target else _REASONS[miss.reason]
             where = f" in the snapshot {miss.snapshot}" if miss.snapshot else ""
-            screen.say(one_line(f"{miss.key or 'the list of files'}{where}: {reason}"))
+            screen.say(one_line(f"{miss.key or 'the catalog'}{where}: {reason}"))
 
         async with at_home(options, keys=True, members=True) as context:
             return await drill(context, everything=options.all, words=words, on_miss=show, progress=progress)

@@ -77,7 +77,7 @@ def _as_lines(usage: DiskUsage) -> list[str]:
         lines.append(f"Removed files take {show_size(usage.removed)} here until {usage.removed_until:%Y-%m-%d}.")
     if usage.bin_days and usage.kept_by:
         lines.append(
-            f"At the others, the space of removed files returns after {count_of(usage.bin_days, 'day')} or more."
+            f"On other computers, the space of removed files is freed after {count_of(usage.bin_days, 'day')} or more."
         )
     if usage.compactable:
         lines.append(f"'capsa compact' would free {show_size(usage.compactable)}, and the copies of that.")

@@ -34,7 +34,7 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Evict owners, or take them back, and list those who are evicted."""
     if options.undo and not options.names:
-        raise UsageError("--undo needs the owners to take back.", "'capsa evict' lists who is evicted.")
+        raise UsageError("--undo needs the names of the evicted owners.", "'capsa evict' lists who is evicted.")
     async with at_home(options, members=True) as context:
         evicted = await evict(context, options.names, undo=options.undo)
     screen.document({"owners": evicted})

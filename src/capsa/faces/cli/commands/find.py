@@ -31,7 +31,7 @@ _STATES: Final = {
     "older": "  (older version)",
     "snapshot": "  (in a snapshot)",
     "bin": "  (removed, in the bin)",
-    "gone": "  (removed for good)",
+    "gone": "  (removed permanently)",
 }
 _TIME_WIDTH: Final = 20
 

@@ -99,7 +99,7 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None
     byte_range = None if options.range is None else parse_range(options.range)
     for name in ("version", "at"):
         if cap is not None and getattr(options, name) is not None:
-            raise UsageError("A cap already stands for one version.", f"Leave out --{name}.")
+            raise UsageError("A cap already selects one version.", f"Leave out --{name}.")
     return _get_file(options, spellings(options.what) if cap is None else cap, byte_range, screen)
 
 
@@ -110,7 +110,7 @@ def _cap_of(options: Namespace) -> Cap | None:
             raise UsageError("Two files were given.", "Give only one of STORED_PATH, CAP and --cap-file.")
         return parse_cap(read_text(options.cap_file))
     if options.what is None:
-        raise UsageError("No file was given.", "Give a key, a cap, or --cap-file.")
+        raise UsageError("No file was given.", "Give the path of a stored file, a cap, or --cap-file.")
     if options.what == STDIN:
         return parse_cap(read_or_paste(STDIN, "the cap"))
     if looks_like_cap(options.what):
@@ -132,13 +132,13 @@ def _folder_of(options: Namespace) -> Spellings | Cap:
         if getattr(options, name) is not None:
             raise UsageError(f"--{name} is for one file, and -r for a folder.", "Leave out one.")
     if options.what is None and options.cap_file is None:
-        raise UsageError("No folder was given.", "Give a folder's key, or . for everything.")
+        raise UsageError("No folder was given.", "Give the path of a stored folder, or . for everything.")
     if _goes_to_stdout(options):
         raise UsageError("A folder cannot be written to stdout.", "Name a folder with -o.")
     if (cap := _cap_of(options)) is None:
         return Selection.spellings(options.what)
     if options.at is not None:
-        raise UsageError("A cap already stands for one moment.", "Leave out --at.")
+        raise UsageError("A cap already selects one point in time.", "Leave out --at.")
     return cap
 
 

@@ -70,7 +70,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if version.retain_until:
         screen.result(f"  retained until {show_retention(version)}")
     if fields["movable"]:
-        screen.result("  movable: its cap may end, unless 'capsa share' gave it")
+        screen.result("  movable: repacking may invalidate its cap, unless the cap came from 'capsa share'")
     blocks, durable = count_of(proof.blocks, "block"), count_of(copies.durable, "copy", "copies")
     each = "each " if proof.blocks > 1 else ""
     counted = f", {each}in {durable} or more; {copies.wanted} wanted{show_offline(copies, '; ')}"
@@ -81,6 +81,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         later = "" if copies.durable else ", once those that have it are back"
         screen.result(f"  offloaded: this computer fetches it from the others{later}")
     for holder in sorted(proof.proven, key=lambda one: -(one.blocks or 0)):
-        screen.result(f"  {holder.blocks:6} on {holder.node[:12]} {holder.name}{' (this home)' if holder.here else ''}")
+        screen.result(
+            f"  {holder.blocks:6} on {holder.node[:12]} {holder.name}{' (this computer)' if holder.here else ''}"
+        )
     for name in proof.targets:
         screen.result(f"  {'':6} on the target {one_line(name)}, as of its last update")

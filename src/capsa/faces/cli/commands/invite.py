@@ -35,6 +35,4 @@ async def main(options: Namespace, screen: Screen) -> None:
     note_loneliness(card, screen)
     screen.document(made)
     screen.result(made.invite)
-    screen.note(
-        f"This invite lets one person join within {show_seconds(seconds)}. Send it in a way that others cannot read."
-    )
+    screen.note(f"This invite lets one person join within {show_seconds(seconds)}. Send it over a private channel.")

@@ -50,7 +50,7 @@ def main(options: Namespace, screen: Screen) -> None:
     if home.admitted:
         screen.say("\nYou are a member. Start the node with 'capsa up'.")
     else:
-        screen.note("No member answers now. Run 'capsa up': joining completes by itself when one answers.")
+        screen.note("No member answers now. Run 'capsa up', and the node completes the join when a member answers.")
         screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
 
 

@@ -35,8 +35,8 @@ EXAMPLES: Final = (
     ("capsa leave --now --yes", "leave immediately, without asking for confirmation"),
 )
 _LAST: Final = (
-    "This is your last computer in this network. Your files stay with the others: the recovery words and any member's "
-    "contact card bring them back. If they are to go, remove them first with 'capsa rm -r .'."
+    "This is your last computer in this network. Your files stay on the other members' computers, and you can recover "
+    "them with the recovery words and any member's contact card. To delete them, first run 'capsa rm -r .'."
 )
 
 
@@ -69,15 +69,17 @@ async def main(options: Namespace, screen: Screen) -> None:
             await confirm(
                 paragraphs([*sentences, "Leave the network?"]),
                 context.workers,
-                unasked=RefusedError("There is no terminal for the question, so nothing was done.", "Give --yes."),
+                unasked=RefusedError(
+                    "There is no terminal to ask for confirmation, so nothing was done.", "Give --yes."
+                ),
                 declined=RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes."),
             )
         shown = await _follow(leave(context, now=options.now), screen)
     warnings = warnings_of(shown.loss)
     advice = (
-        "Keep its home folder: it may have last copies."
+        "Keep its data directory, which may contain last copies."
         if warnings or shown.alone
-        else "Its home folder can be deleted."
+        else "Its data directory can be deleted."
     )
     screen.say(f"This computer has left the network. {advice}")
     if warnings:
@@ -102,7 +104,10 @@ async def _follow(departures: AsyncIterator[Departure], screen: Screen) -> Depar
             shown = departure
     except CancelledError:
         if shown is not None:
-            screen.note("The node goes on, and takes no new copies. Run 'capsa leave' again, or 'capsa leave --undo'.")
+            screen.note(
+                "The node continues to leave, and accepts no new copies. Run 'capsa leave' again, or 'capsa leave "
+                "--undo'."
+            )
         raise
     assert shown is not None
     return shown

@@ -56,7 +56,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if options.cap_file is not None:
         cap = parse_cap(read_text(options.cap_file))
     if cap is not None and (options.at is not None or (options.prefix and options.cap_file is not None)):
-        raise UsageError("A cap already stands for one folder, as it was once.", "Leave out the rest.")
+        raise UsageError("A cap already selects one folder at one point in time.", "Leave out the rest.")
     asked = ("",) if cap is not None else prefix_spellings(options.prefix)
     lacking, away, found = 0, dict[bytes, AwayLine](), False
     async with at_home(options, keys=True) as context:

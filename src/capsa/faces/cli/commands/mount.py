@@ -58,10 +58,13 @@ async def main(options: Namespace, screen: Screen) -> None:
     def ready() -> None:
         screen.document({"event": "ready", "folder": path_as_text(folder), "pid": os.getpid()})
         screen.say(f"Your files are in {folder / NOW}, their snapshots in {folder / SNAPSHOTS}.")
-        screen.say(f"End this with Ctrl-C, or with: {shlex.join(unmount_command(folder))}")
+        screen.say(f"To unmount, press Ctrl-C or run: {shlex.join(unmount_command(folder))}")
         screen.flush()
         if not connection.facts.serving:
-            screen.note("No node runs, so this command stands in for it: end it before 'capsa up'.")
+            screen.note(
+                "The node is not running, so this command is using the data directory. Unmount before you run 'capsa "
+                "up'."
+            )
 
     with mount_point(Path(expanded(options.folder)), home.root) as folder:
         async with at_home(options, keys=True, members=True) as connection, open_volume(connection) as volume:

@@ -55,7 +55,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.say(
         NO_PASSPHRASE
         if options.remove
-        else "The new passphrase is set. Earlier copies of this home still open as before."
+        else "The new passphrase is set. Earlier copies of the data directory can still be unlocked as before."
     )
 
 

@@ -18,7 +18,7 @@ from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, and_more, safe_line
 from capsa.faces.cli.start import at_home
 
-NO_NODE: Final = "No node runs in this home: start it with 'capsa up'."
+NO_NODE: Final = "The node is not running. Start it with 'capsa up'."
 
 EXPLANATION: Final = (
     "A node that stops answering is shown as 'suspect', and after 15 seconds as 'gone'. Such a node often comes back, "

@@ -60,12 +60,14 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 async def _make_thumbnails(context: HomeConnection, key: str, screen: Screen) -> None:
     def begin(photos: int) -> None:
-        screen.note(f"Making small pictures of {count_of(photos, 'photo')}. After Ctrl-C, the folder stays published.")
+        screen.note(
+            f"Creating thumbnails for {count_of(photos, 'photo')}. If you press Ctrl-C, the folder stays published."
+        )
 
     try:
         await update_thumbnails(context, key + SEPARATOR, begin=begin)
     except CapsaError as error:
-        screen.note(f"Some photos have no small picture yet: {error.message}")
+        screen.note(f"Some photos have no thumbnail yet: {error.message}")
 
 
 async def _make_sure(context: HomeConnection, options: Namespace, screen: Screen) -> None:

@@ -173,7 +173,7 @@ def _sources(options: Namespace) -> PutSources:
     if key is not None and len(paths) > 1:
         raise UsageError("--as is for one file or folder, but several were given.", "Put them one at a time.")
     if key is None and (STDIN in paths or options.stdin_from):
-        raise UsageError("Data from stdin or from a command needs a key.", "Give the key with --as.")
+        raise UsageError("Data from stdin or from a command needs a name.", "Give the name with --as.")
     if not options.recursive:
         for name in ("exclude", "one_file_system", "mirror", "snapshot"):
             if getattr(options, name):

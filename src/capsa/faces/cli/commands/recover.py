@@ -70,7 +70,10 @@ EXAMPLES: Final = (
     ),
     ("capsa recover --replaces laptop", "on a computer that is already set up: replace a lost computer"),
 )
-_WHICH: Final = "\nDoes this computer replace a lost one? That one is shut out for good, and its folders go on here.\n"
+_WHICH: Final = (
+    "\nDoes this computer replace a lost one? The lost computer is revoked permanently, and this one takes over its "
+    "folders.\n"
+)
 _NUMBER: Final = "Type its number, or press Enter for none: "
 
 
@@ -164,7 +167,7 @@ async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
     for line in backup_lines(backups):
         screen.result(f"backup   {line}")
     if any(one.state == "elsewhere" for one in backups.folders):
-        screen.note("If a computer is lost, 'capsa recover --replaces NAME' lets its backups go on here.")
+        screen.note("If a computer is lost, 'capsa recover --replaces NAME' lets this computer take over its backups.")
     return backups
 
 

@@ -33,4 +33,4 @@ async def main(options: Namespace, screen: Screen) -> None:
     else:
         await restart_node(root, tell_of_silence)
     screen.document({"restarted": True})
-    screen.say("The node has started again.")
+    screen.say("The node has restarted.")

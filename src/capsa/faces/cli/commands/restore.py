@@ -163,7 +163,9 @@ async def _dismiss(options: Namespace, screen: Screen) -> Exit:
     async with at_home(options, keys=True) as connection:
         for path in map(path_as_text, await dismiss_restore(connection, options.stored)):
             screen.document({"path": path, "dismissed": True})
-            screen.say(safe_line(f"The restore to {path} is given up. The files that it has written stay."))
+            screen.say(
+                safe_line(f"The restore to {path} is abandoned. The files that it has already written are kept.")
+            )
     return Exit.DONE
 
 
@@ -206,7 +208,7 @@ class VisitReport:
         """Explain once why blocks are downloaded while no file is written."""
         if everything not in self._explained:
             self._explained.add(everything)
-            why = "A part of the list of files is" if everything else "Some blocks are"
+            why = "A part of the catalog is" if everything else "Some blocks are"
             what = "all your reachable data" if everything else "the other blocks"
             self._screen.note(safe_line(f"{why} offline. Fetching {what} into {path_as_text(str(folder))}."))
 
@@ -240,12 +242,12 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     notes = []
     if plan.newer and plan.continued:
         screen.warn(
-            "This continues an unfinished restore, and passes over the backups that were made since. "
-            f"To restore the snapshot{name_snapshot(plan.newer)} instead, add --at {plan.newer.id[:ID_SHOWN]}"
+            "This continues an unfinished restore, and ignores the backups that were made since. To restore the "
+            f"snapshot{name_snapshot(plan.newer)} instead, add --at {plan.newer.id[:ID_SHOWN]}"
         )
     elif plan.newer:
         why = "cannot be read" if plan.newer.unreadable else "does not have it"
-        screen.warn(f"{plan.key} is of an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
+        screen.warn(f"{plan.key} is from an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
     if plan.left_out:
         screen.warn(describe_left_out(plan.left_out, plan.left_out_count))
     if plan.later:
@@ -253,7 +255,7 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     if plan.unasked:
         notes.append(describe_unasked(plan.unasked))
     for one in plan.pinned[-_NAMED_MAX:]:
-        pinned = f"The snapshot{name_snapshot(one)} is pinned: many files went or changed after it."
+        pinned = f"The snapshot{name_snapshot(one)} is pinned, because many files were removed or changed after it."
         notes.append(f"{pinned} To restore that one, add --at {one.id[:ID_SHOWN]}")
     for note in notes:
         screen.note(safe_line(note))

@@ -92,7 +92,10 @@ def backup_lines(backups: Backups) -> list[str]:
     """Name each kept folder, and each command that another computer ran on a problem."""
     lines = [backup.sentence for backup in backups.folders]
     for computer, words in backups.on_problem.items():
-        lines.append(f"{computer} has on_problem = {json.dumps(words)}. Copy it to capsa.toml only if you know it.")
+        lines.append(
+            f"{computer} has on_problem = {json.dumps(words)}. Copy it to capsa.toml only if you recognise and trust "
+            "that command."
+        )
     return [safe_line(line) for line in lines]
 
 

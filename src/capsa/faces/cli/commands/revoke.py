@@ -45,14 +45,17 @@ _NAMED_MAX: Final = 8
 _ADVICE: Final = (
     "The thief can no longer connect to any member with this device, nor fetch a file from one.",
     "The thief can still:",
-    "- read what is on its disk, if that is not encrypted, or was unlocked: files that lay there, were open, or went "
-    "through its memory.",
+    "- read what is on its disk, if the disk is not encrypted or was unlocked: files that were stored there, were "
+    "open, or passed through its memory.",
     "- do everything as you, if its capsa keys had no passphrase or the thief learns it. Then have the network's "
     "leader revoke you, and join again with new recovery words. If you lead it, see 'capsa help succession'.",
-    "- join the network with an invite that lies there unused, until it expires. 'capsa members' shows who joined.",
-    "- know the names and addresses of members, and the old secret: an address answers to that, and then hangs up.",
-    "A cap that lies there opens its file for every member who gets hold of it, and for the thief if the file's blocks "
-    "are on that disk. To end a cap, fetch the file, remove it with 'capsa rm', and store it again with --private.",
+    "- join the network with an unused invite that is stored there, until the invite expires. 'capsa members' shows "
+    "who joined.",
+    "- see the names and addresses of members, and the old network secret. A node answers a connection with that "
+    "secret, and then closes it.",
+    "A cap that is stored there lets any member who obtains it read its file, and the thief too if the file's blocks "
+    "are on that disk. To invalidate a cap, fetch the file, remove it with 'capsa rm', and store it again with "
+    "--private.",
 )
 
 
@@ -73,7 +76,10 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Show what a revocation does, ask, and carry it out."""
     if options.if_safe and (options.now or options.stolen):
-        raise UsageError("--if-safe excludes --now and --stolen, which do not look first.", "Leave out one of them.")
+        raise UsageError(
+            "--if-safe cannot be combined with --now or --stolen, which skip the check for last copies.",
+            "Leave out one of them.",
+        )
     async with at_home(options, keys=True, members=True) as context:
         now, lose = options.now or options.stolen, 0 if options.if_safe else None
         revoking = partial(revoke, context, with_invitees=options.with_invitees)
@@ -87,7 +93,9 @@ async def main(options: Namespace, screen: Screen) -> None:
             await confirm(
                 f"{explain(found, now=now)}\nRevoke {_who(found)}?",
                 context.workers,
-                unasked=RefusedError("Nothing was revoked: there is no terminal for the question.", "Give --yes."),
+                unasked=RefusedError(
+                    "Nothing was revoked: there is no terminal to ask for confirmation.", "Give --yes."
+                ),
                 declined=RefusedError("Nothing was revoked.", "Answer y to revoke, or give --yes."),
             )
             if found.loss is not None and lose is None:  # the answer was to what the question said
@@ -145,7 +153,7 @@ def _of_device(found: Revocation) -> list[str]:
         f"Your computer {_called(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. You "
         "remain a member, and files that you stored from it stay yours.",
         *_stored(found),
-        "This cannot be undone. To use that computer again, delete its home folder, then run 'capsa recover' on it.",
+        "This cannot be undone. To use that computer again, delete its data directory, then run 'capsa recover' on it.",
     ]
 
 
@@ -216,7 +224,7 @@ def _advise(screen: Screen, changed: Rotation | None) -> None:
     if changed is None:
         screen.say("The network's secret was changed before.")
     else:
-        screen.say(f"The network has a new secret; {count_of(changed.taken, 'other node')} took it at once.")
+        screen.say(f"The network has a new secret; {count_of(changed.taken, 'other node')} adopted it immediately.")
         if changed.outdated:
             names = show_nodes(changed.outdated)
             screen.say(f"Update capsa on {names}, then run 'capsa rotate --finish': they still use the old secret.")

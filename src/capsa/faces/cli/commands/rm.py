@@ -71,7 +71,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     if options.recursive:
         report.sum_up()
     if removal.withheld:
-        screen.note("No other member has the new list of files: the copies are deleted only when one has it.")
+        screen.note("No other member has the new catalog yet. The copies are deleted only after one has it.")
     _note_snapshots(screen, options, removal.shown, done=report.exit is Exit.DONE)
     return report.exit
 
@@ -91,7 +91,7 @@ def _note_snapshots(screen: Screen, options: Namespace, shown: ShownKeys, *, don
                 )
         else:
             hint = "there" if where else "with --from-snapshots"
-            screen.note(f"Still shown by {last}: 'capsa forget' ends that, or 'capsa rm' {hint}.")
+            screen.note(f"Still in {last}: remove it from there with 'capsa forget', or with 'capsa rm' {hint}.")
 
 
 class _RemovalReport(Report):

@@ -44,16 +44,18 @@ async def main(options: Namespace, screen: Screen) -> None:
         done = await rotate(context, finish=options.finish)
     screen.document(done)
     if done.finished:
-        screen.say("Computers that cannot take the new secret are shut out now.")
+        screen.say("Computers that cannot adopt the new secret can no longer connect.")
         if done.outdated:
-            screen.say(f"Update capsa on {show_nodes(done.outdated)}: until then, they are shut out.")
+            screen.say(f"Update capsa on {show_nodes(done.outdated)}: until then, they cannot connect.")
         return
-    screen.say(f"The network has a new secret. {count_of(done.taken, 'other computer')} took it; the rest will follow.")
+    screen.say(
+        f"The network has a new secret. {count_of(done.taken, 'other computer')} adopted it; the rest will follow."
+    )
     screen.say("Print a new recovery kit with 'capsa kit' when you can. The old one still works.")
     if done.outdated:
         screen.say(
-            f"Not yet able to take it, and still using the old one: {show_nodes(done.outdated)}. Update capsa there, "
-            "and start its node. Then run 'capsa rotate --finish'."
+            f"These computers cannot adopt it yet, and still use the old secret: {show_nodes(done.outdated)}. Update "
+            "capsa there, and start its node. Then run 'capsa rotate --finish'."
         )
 
 

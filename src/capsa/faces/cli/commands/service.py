@@ -68,7 +68,7 @@ async def _install(root: Path, options: Namespace, screen: Screen) -> None:
     Home.open(root)
     given = parse(["up", *options.options])
     if given.home is not None:
-        raise UsageError("--home stands before '--'.", "See 'capsa service --help'.")
+        raise UsageError("--home must come before '--'.", "See 'capsa service --help'.")
     settings = completed(up.settings_of(given), root)
     if settings.store and not settings.store_credentials and not options.print:
         raise UsageError(
@@ -94,7 +94,7 @@ def _show(root: Path, options: Namespace, screen: Screen) -> None:
     manager = installed_service(root, system=options.system)
     if manager is None:
         screen.document({"installed": False, "running": False, "since": None, "file": None})
-        screen.result("No service is installed for this home. 'capsa service install' does it.")
+        screen.result("No service is installed for this data directory. 'capsa service install' installs one.")
         return
     state = manager.state()
     since = None if state.since is None else rfc3339(state.since)
@@ -112,5 +112,5 @@ def _remove(root: Path, options: Namespace, screen: Screen) -> None:
             screen.note(remark)
     screen.document({"removed": manager is not None})
     screen.say(
-        "No service is installed for this home." if manager is None else "The service has ended, and is removed."
+        "No service is installed for this data directory." if manager is None else "The service is stopped and removed."
     )

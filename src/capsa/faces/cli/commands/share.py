@@ -44,4 +44,4 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.document({"key": shared.key, "cap": shared.cap})
     screen.result(shared.cap)
     what = f"the folder as it {'was then' if options.at else 'is now'}" if shared.folder else "this version of the file"
-    screen.note(f"Any member who has this cap can read {what}. It cannot be taken back.")
+    screen.note(f"Any member who has this cap can read {what}. A cap cannot be revoked.")

@@ -58,7 +58,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     elif advice := advise_other_disk(targets):
         screen.note(one_line(advice))
     if not shown and not context.link.gaps.since():
-        what = f"No snapshot shows {options.prefix}." if there_are_some else "There are no snapshots yet."
+        what = f"No snapshot contains {options.prefix}." if there_are_some else "There are no snapshots yet."
         screen.note(f"{what} 'capsa backup' or 'capsa snapshot' makes one.")
 
 
@@ -107,7 +107,7 @@ def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
         f"{count_of(snapshot.files, 'file'):>13}",
         f"{show_size(snapshot.size):>8}",
         one_line(names.get(snapshot.device) or snapshot.device[:ID_SHOWN]),
-        "(its list of files cannot be read)" if snapshot.unreadable else one_line(snapshot.prefix or "everything"),
+        "(its catalog cannot be read)" if snapshot.unreadable else one_line(snapshot.prefix or "everything"),
         *([repr(snapshot.name)] if snapshot.name else []),
         *(["imported"] if snapshot.imported else []),
         *(["partial"] if snapshot.partial else []),

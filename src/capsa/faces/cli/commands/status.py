@@ -86,7 +86,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("paused", f"sends no copies until {rfc3339(status.paused_until.timestamp())}" if status.paused_until else ""),
         ("repair", _repair(status.repair)),
         ("bin", _bin(report.care)),
-        ("way back", _way_back(status.shortest_bin_days)),
+        ("recovery", _way_back(status.shortest_bin_days)),
         ("checked", _scrub(report.care)),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
         ("reachable", _reachable(status)),
@@ -102,7 +102,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("S3", safe_line(status.s3 or "")),
         ("WebDAV", safe_line(status.dav or "")),
         ("distrusts", _nodes(status.distrusted)),
-        ("no room", _nodes(status.refusing, ": no more space there for your files")),
+        ("no space", _nodes(status.refusing, ": no more space there for your files")),
         ("slowed", _slowed(status.slowed)),
         ("waits for", _nodes(status.waits_for, " to run a current capsa; until then no newer formats are used")),
     )
@@ -164,7 +164,9 @@ def _slowed(members: Sequence[SlowedMember]) -> str:
     """Name the members who ask too much of this node, and say what to do."""
     shown = [show_name(one.name, one.owner) for one in members[:_NODES_SHOWN]]
     names = f"{', '.join(shown)}{and_more(len(members) - len(shown))}"
-    return f"{names}: asks too much of this computer; 'capsa revoke NAME' ends a membership" if members else ""
+    return (
+        f"{names}: rate-limited for sending too many requests; 'capsa revoke NAME' ends a membership" if members else ""
+    )
 
 
 def _repair(work: RepairWork) -> str:
@@ -196,7 +198,7 @@ def _bin(care: NodeCare) -> str:
 
 
 def _way_back(days: int | None) -> str:
-    return f"{count_of(days, 'day')}: the shortest bin of the computers that keep your files" if days else ""
+    return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
 
 
 def _scrub(care: NodeCare) -> str:

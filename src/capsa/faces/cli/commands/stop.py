@@ -29,6 +29,6 @@ async def main(options: Namespace, screen: Screen) -> None:
     root = home_root(options)
     stopped = await stop_node(root, tell_of_silence)
     screen.document({"stopped": stopped})
-    screen.say("The node has ended." if stopped else "No node runs in this home.")
+    screen.say("The node has stopped." if stopped else "The node is not running.")
     if installed_service(root) is not None:
-        screen.note("Its service starts it again with the computer. 'capsa service remove' ends that.")
+        screen.note("Its service will start it again when the computer starts. 'capsa service remove' prevents that.")

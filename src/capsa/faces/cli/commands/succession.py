@@ -52,7 +52,9 @@ async def main(options: Namespace, screen: Screen) -> None:
                 await confirm(
                     f"{_warning(state)}\nTake over?",
                     context.workers,
-                    unasked=RefusedError("Nothing was done: there is no terminal for the question.", "Give --yes."),
+                    unasked=RefusedError(
+                        "Nothing was done: there is no terminal to ask for confirmation.", "Give --yes."
+                    ),
                     declined=RefusedError("Nothing was done.", "Answer y to take over, or give --yes."),
                 )
             state = await succeed(context)
@@ -74,14 +76,14 @@ def explain(state: Successors, me: str) -> list[str]:
     if state.pending:
         done = sum(one.confirmed for one in state.witnesses)
         lines.append(
-            f"{who} asked to take over: {done} of {state.needed} confirmations. Nodes of {witnesses} confirm by "
-            "themselves when they are on."
+            f"{who} asked to take over: {done} of {state.needed} confirmations. Nodes of {witnesses} confirm "
+            "automatically when they are online."
         )
     else:
         lines.append(f"{who} may take over, once {state.needed} of these confirm: {witnesses}.")
     if gone := [one.name for one in state.witnesses if not one.able and not one.confirmed]:
         hint = (
-            "Name the follower again, to choose others."
+            "Name the member who may take over again, to choose other witnesses."
             if you
             else "They can again once they run 'capsa recover' on a computer."
         )
@@ -95,8 +97,8 @@ def _warning(state: Successors) -> str:
     """Return what taking over means."""
     leader = show_name(state.leader_name, state.leader)
     sentences = (
-        f"You will lead this network instead of {leader}: you can revoke every member, {leader} included, and name who "
-        f"follows you. {leader} remains a member, and can lead again only if you name them.",
+        f"You will lead this network instead of {leader}: you can revoke every member, {leader} included, and name "
+        f"who may take over from you. {leader} remains a member, and can lead again only if you name them.",
         f"If somebody stole the recovery words of {leader}, run 'capsa revoke' for {leader} next.",
     )
     return "\n".join(textwrap.fill(each, _WIDTH) for each in sentences)

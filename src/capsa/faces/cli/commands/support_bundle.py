@@ -56,7 +56,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     for name, data in packed.items():
         screen.say(f"  {name:15}{show_size(len(data))}")
     if left_out:
-        screen.note(f"Left out, since a secret of this home was found in it: {', '.join(left_out)}.")
+        screen.note(f"Left out, since a secret of this data directory was found in it: {', '.join(left_out)}.")
 
 
 def _new_file(typed: str | None) -> Path:

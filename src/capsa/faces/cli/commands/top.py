@@ -51,7 +51,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     interval = parse_duration(options.interval)
     count = None if options.count is None else whole_number(options.count, "--count")
     if count == 0:
-        raise UsageError("--count takes at least 1.", "Leave it out to look until q is pressed.")
+        raise UsageError("--count takes at least 1.", "Leave it out to keep watching until you press q.")
     async with watch_node(home_root(options), tell_of_silence) as context:
         sampler = Sampler(context)
         over = asyncio.Event()

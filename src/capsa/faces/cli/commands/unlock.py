@@ -58,7 +58,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if seconds > OPEN_SECONDS_MAX:
         raise UsageError(f"--for takes at most {OPEN_SECONDS_MAX // 86400}d.", "Give a shorter time.")
     if options.unattended and options.keychain:
-        screen.warn("--keychain has no effect beside --unattended: the keychain does not get the keys.")
+        screen.warn("--keychain has no effect together with --unattended: the keys are not stored in the keychain.")
     unlocker = CommandUnlocker(options)
     if isinstance(Home.open(home_root(options)).keystore(), OpenKeystore):
         screen.document({"unlocked": True, "until": None})
@@ -77,6 +77,6 @@ async def main(options: Namespace, screen: Screen) -> None:
     async with at_home(options) as context:
         keys = await unlock_home(context, unlocker, options.time, keychain=options.keychain)
     screen.document({"unlocked": True, "until": keys.until})
-    screen.say(f"The keys are unlocked for {show_seconds(seconds)}, or until 'capsa lock' runs or the node ends.")
+    screen.say(f"The keys are unlocked for {show_seconds(seconds)}, or until you run 'capsa lock' or the node stops.")
     if options.keychain:
-        screen.say("The keychain has them until 'capsa lock --keychain'.")
+        screen.say("The keychain stores them until you run 'capsa lock --keychain'.")

@@ -63,7 +63,9 @@ async def check(options: Namespace, screen: Screen, *, deep: bool = False, repai
                 _show_lacking(found, screen)
 
         def announce(missing: int) -> None:
-            screen.note(f"Making missing copies of {count_of(missing, 'block')}. The node goes on if you press Ctrl-C.")
+            screen.note(
+                f"Making missing copies of {count_of(missing, 'block')}. The node continues if you press Ctrl-C."
+            )
 
         async with at_home(options, keys=True, members=True) as context:
             if not repair:
@@ -119,7 +121,7 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         screen.note(show_absent_holders(report.away))
     if report.unchecked_snapshots:
         unchecked = count_of(report.unchecked_snapshots, "snapshot")
-        screen.note(f"{unchecked} could not be checked: no computer that answers has the list of files.")
+        screen.note(f"{unchecked} could not be checked: no computer that answers has the catalog.")
     if report.sampled:
         names = ", ".join(line.name for line in report.sampled)
         screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")

@@ -69,7 +69,7 @@ def main(options: Namespace, screen: Screen) -> None:
         return
 
     if options.time is not None and not options.lan:
-        raise UsageError("--for belongs to --lan.", "Give both, or neither.")
+        raise UsageError("--for applies only with --lan.", "Give both, or neither.")
     url = run(find_address(root)) if Home.exists(root) else None
     if options.lan:
         _let_phones_in(root, screen, options.time or _USUAL_TIME, runs=url is not None)
@@ -123,7 +123,7 @@ def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None
     phones.show(screen)
     if runs:
         run(phones.run())
-        screen.say("Phones are no longer let in.")
+        screen.say("Phones no longer have access.")
     else:
         keep_running(root, _given(root), screen, http_server, beside=(phones.run,), again=_up(root))
 

@@ -39,12 +39,11 @@ class PhoneServer:
             screen.drawn(row)
         screen.result(link)
         screen.say(
-            "\nScan this with a phone in the same network, within ten minutes. It lets one phone in.\n\n"
-            "The phone will warn that the connection is not private. It is encrypted, but no company\n"
-            "has signed this computer's certificate. To be sure that nobody stands in between, look\n"
-            f"at the certificate: its SHA-256 fingerprint begins with {mark}.\n"
-            "Then go on to the page.\n\n"
-            f"Phones are let in for {show_seconds(self._seconds)}, or until Ctrl-C."
+            "\nScan this with a phone on the same network, within ten minutes. It signs in one phone.\n\n"
+            "The phone will warn that the connection is not private. The connection is encrypted, but\nthis "
+            "computer's certificate is self-signed. To be sure that nobody intercepts it, look\nat the certificate: "
+            f"its SHA-256 fingerprint begins with {mark}.\nThen continue to the web UI.\n\n"
+            f"Phones have access for {show_seconds(self._seconds)}, or until you press Ctrl-C."
         )
 
     async def run(self) -> None:

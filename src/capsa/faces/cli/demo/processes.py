@@ -76,7 +76,7 @@ def run_well(home: Path, *arguments: str, stdin: bytes = b"", timeout: float = C
     outcome = run(home, *arguments, stdin=stdin, timeout=timeout)
     if outcome.code:
         said = " ".join(outcome.stderr.split()) or "it printed nothing"
-        raise CapsaError(f"capsa {arguments[0]} ended with exit code {outcome.code}: {said}")
+        raise CapsaError(f"capsa {arguments[0]} exited with status {outcome.code}: {said}")
     return outcome
 
 

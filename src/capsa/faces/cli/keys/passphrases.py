@@ -16,7 +16,7 @@ from capsa.errors import LockedError, UsageError
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers
 
-NO_PASSPHRASE: Final = "The keys of this home have no passphrase: anyone who can read its files can use them."
+NO_PASSPHRASE: Final = "The keys have no passphrase: anyone who can read the data directory can use them."
 _WAYS: Final = f"Give --passphrase-file or {VARIABLE}"
 _WAYS_OF_MAKING: Final = f"{_WAYS}, or --no-passphrase to store the keys unencrypted."
 _TRIES: Final = 3
@@ -47,7 +47,7 @@ class CommandUnlocker(Unlocker):
         from capsa.faces.cli.keys.prompts import ask_hidden, somebody_is_there
 
         if self.has_none or not somebody_is_there():
-            raise LockedError("The keys of this home are locked.", f"{_WAYS}, or run 'capsa unlock' while a node runs.")
+            raise LockedError("The keys are locked.", f"{_WAYS}, or run 'capsa unlock' while a node runs.")
         for left in reversed(range(_TRIES)):
             passphrase = await ask_hidden(f"Passphrase of {home.root}: ", workers)
             if not passphrase:

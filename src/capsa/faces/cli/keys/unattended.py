@@ -14,8 +14,11 @@ async def offer_passphrase_file(connection: HomeConnection, screen: Screen) -> N
     """Ask a person at the terminal for a passphrase file, if the node has no way to open the keys."""
     if not somebody_is_there() or await can_open_unattended(connection):
         return
-    why = "The keys have a passphrase, which the node needs at night. It can read it from a file that you create."
+    why = (
+        "The keys have a passphrase, which the node needs for scheduled backups. The node can read it from a file "
+        "that you create."
+    )
     question = f"{paragraphs([why, MEANING])}\nPath of that file (Enter shows other ways): "
     if path := await ask_shown(question, connection.workers, instead=WAYS):
         await choose_passphrase_file(connection.home, expanded(path))
-        screen.note("The node reads the passphrase there, until 'capsa lock --unattended'.")
+        screen.note("The node reads the passphrase from that file until you run 'capsa lock --unattended'.")

@@ -85,7 +85,7 @@ async def gather(root: Path) -> dict[str, bytes]:
         ),
         "peers.json": ("the nodes of the network, as this one sees them", network.peers),
         "doctor.json": ("what 'capsa doctor' found", findings),
-        "sizes.json": ("the sizes of the home's files", _sizes(root)),
+        "sizes.json": ("the sizes of the data directory's files", _sizes(root)),
     }
     files = {name: json.dumps(masker.value(value), indent=1).encode() for name, (_, value) in documents.items()}
     files["versions.json"] = json.dumps(_versions(network.version), indent=1).encode()

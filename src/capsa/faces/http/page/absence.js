@@ -19,7 +19,7 @@ export function openAbsence(until, changed) {
     try {
       const told = await call(method, "/absence", body);
       dialog.close();
-      const others = told.told ? "" : " No other computer is on now: leave this one on until one is, so that they learn it.";
+      const others = told.told ? "" : " No other computer is online now. Leave this computer on until one is, so that the others learn of the absence.";
       notify((told.until ? `This computer is away until ${day(told.until)}. You can switch it off.` : "This computer is not away.") + others);
       changed();
     } catch (problem) {
@@ -28,8 +28,8 @@ export function openAbsence(until, changed) {
   };
   const submit = (event) => { event.preventDefault(); say("PUT", { until: field.value }); };
   const dialog = openDialog("This computer will be away",
-    h("p", {}, "Say so before you switch it off for more than a few hours. The others then wait for it, and do not make new copies of what it keeps, unless only one would be left."),
+    h("p", {}, "Announce the absence before you switch this computer off for more than a few hours. The other computers then wait for it, and replace the copies that it holds only if just one copy would be left."),
     h("form", { onsubmit: submit }, h("label", { for: "until" }, "It is back on"), field,
-      h("p", { class: "quiet note" }, "When it is switched on earlier, the others notice by themselves."),
+      h("p", { class: "quiet note" }, "If you switch it on earlier, the other computers notice automatically."),
       h("footer", {}, until && button("It is not away", () => say("DELETE")), h("button", { class: "primary" }, "Tell the others"))));
 }

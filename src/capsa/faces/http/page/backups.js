@@ -35,7 +35,7 @@ function warnings(here, toDo, node) {
   const warning = (text, label, work) => h("div", { class: "sheet heed" }, draw("warning"), h("p", {}, text), label && button(label, doing(work)));
   return [
     here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was intended", () => call("POST", "/local/backups/meant")),
-    active && !here.unattended && warning("Backups will stop when your keys lock.", "Let capsa open my keys …", allowUnattended),
+    active && !here.unattended && warning("Backups will stop when your keys lock.", "Let capsa unlock my keys …", allowUnattended),
     active && !toDo.starts_alone && (toDo.can_start_alone ? warning("Backups are made only while capsa runs.", "Start with this computer", () => call("POST", "/service", { node }))
       : warning("Backups are made only while capsa runs. Open it whenever you start this computer.")),
   ];
@@ -51,14 +51,14 @@ const waysBack = (key, local, home) => [
 function card(backup, index, all) {
   const { key, folder: path, state } = backup;
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${key}`, ...options });
-  const stop = async () => await ask(`Stop backing up ${key}?`, "What is stored stays, with its earlier days. The folder on this computer is not touched.", "Stop", { danger: true }) && call("POST", "/local/backups/stop", { path });
-  const now = { idle: `Backed up ${backup.schedule}.`, waiting: "It begins in a moment.", running: "Working on it now. You may close this page.", stopped: "The backup is stopped." }[state];
+  const stop = async () => await ask(`Stop backing up ${key}?`, "The stored files and their snapshots are kept. The folder on this computer is not touched.", "Stop", { danger: true }) && call("POST", "/local/backups/stop", { path });
+  const now = { idle: `Backed up ${backup.schedule}.`, waiting: "The backup starts in a moment.", running: "Working on it now. You may close this page.", stopped: "The backup is stopped." }[state];
   return sheet("folder", h("a", { href: hashOf(`${key}/`) }, key), h("p", { class: "quiet" }, path),
     h("p", {}, lastOf(backup), ` ${now}`),
     backup.problem !== "" && state !== "stopped" && h("p", { class: "bad" }, backup.problem),
     h("p", { class: "note" }, backup.keeps === all[index - 1]?.keeps ? `Deleted files stay as long as in ${all[index - 1].key}.` : backup.keeps),
     h("p", { class: "actions" },
-      state === "stopped" ? act("Go on", () => add(path)) : act("Back up now", () => call("POST", "/local/backups/run", { key }), { picture: "upload", disabled: state !== "idle" }),
+      state === "stopped" ? act("Resume", () => add(path)) : act("Back up now", () => call("POST", "/local/backups/run", { key }), { picture: "upload", disabled: state !== "idle" }),
       backup.last && waysBack(key, true, true), state !== "stopped" && act("Stop …", stop, { look: "plain" })));
 }
 
@@ -72,7 +72,7 @@ export async function chooseBackup() {
 
 function adding({ folders, offered, keeps, notifications }) {
   return sheet("plus", folders.length ? "Back up another folder" : "Back up a folder of this computer",
-    h("p", {}, "It is stored now and every hour, encrypted. ", notifications ? "If something stays wrong, your desktop tells you." : "This desktop shows no messages from capsa, so look here now and then."),
+    h("p", {}, "capsa makes an encrypted, incremental backup now and every hour. ", notifications ? "If a problem persists, you get a desktop notification." : "This desktop cannot show notifications from capsa, so check this page regularly."),
     !folders.some((one) => one.keeps === keeps) && h("p", { class: "note" }, keeps),
     h("p", { class: "actions" }, offered.map((path) => button(`Back up ${nameOf(path)}`, doing(() => add(path)), { look: "primary", title: path })),
       button("Choose a folder …", doing(chooseBackup), { look: offered.length ? "" : "primary" })));

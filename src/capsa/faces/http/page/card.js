@@ -16,7 +16,7 @@ export async function openCard() {
   const text = h("textarea", { class: "mono", readonly: true, rows: 2, spellcheck: "false", "aria-label": "The contact card", onfocus: () => text.select() }, card);
   const code = h("div", { class: "code" });
   const dialog = openDialog("Contact card",
-    h("p", {}, "It tells a member where to find you. With their 24 recovery words, it leads one who has lost a computer, or sets up another, to their own files. It lets no new person join."),
+    h("p", {}, "The contact card tells a member's computer how to reach you. A member who has lost a computer, or sets up another one, needs a card and their 24 recovery words to recover their own files. The card does not let a new person join."),
     h("figure", {}, code), h("p", { class: "row" }, text, button("Copy", () => copyText(card, text), { look: "primary", autofocus: true })));
   dialog.classList.add("inviting");
   drawCode(code, card, "The contact card as a code to scan").catch(() => code.parentElement.remove()); // the text does as well

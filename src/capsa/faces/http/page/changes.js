@@ -36,7 +36,7 @@ export function openChanges(folder, days, index) {
       list.append(...changes.map((one) => row(one, folder)));
       const number = count(list.children.length, "file");
       told.textContent = next ? `${number} and more` : list.children.length ? number : "Nothing changed.";
-      if (next) more.replaceChildren(button("Show the next ones", () => load(next)));
+      if (next) more.replaceChildren(button("Show more", () => load(next)));
     } catch (problem) {
       notifyProblem(problem);
     }

@@ -120,7 +120,7 @@ export async function goOn(records) {
   const input = h("input", { type: "file", multiple: true, "aria-label": "The interrupted files", onchange: () => {
     const again = [...input.files].flatMap((file) => missing.filter(({ key, size }) => key.endsWith(file.name) && size === file.size).slice(0, 1).map(({ key }) => ({ key, file })));
     if (again.length) enqueue(again);
-    else notifyProblem(new Error("These are other files than those that were interrupted."));
+    else notifyProblem(new Error("These are not the files whose upload was interrupted."));
     input.remove();
   } });
   input.hidden = true;

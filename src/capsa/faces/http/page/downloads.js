@@ -19,5 +19,5 @@ export async function download(entries, options = {}) {
   }
   const lasting = { kind: "bad", seconds: 86400 };
   if (made.state === "failed") notify(`${made.name} broke off: ${made.problem}`, { ...lasting, label: "Download the rest", action: () => download(entries, { ...options, lenient: true }).catch(notifyProblem) });
-  else if (made.left_out) notify(`${made.name} is not whole. A text in it says what is missing, and why.`, lasting);
+  else if (made.left_out) notify(`${made.name} is incomplete. A text file in the archive says what is missing, and why.`, lasting);
 }

@@ -29,13 +29,13 @@ async function show() {
   }
 }
 
-const ended = () => h("section", { class: "steps" }, h("h1", {}, "This page has ended"),
-  h("p", { class: "lead" }, "Type ", h("code", {}, "capsa web"), " on this computer again, and use the new link. It goes on where you were."));
+const ended = () => h("section", { class: "steps" }, h("h1", {}, "This page has expired"),
+  h("p", { class: "lead" }, "Type ", h("code", {}, "capsa web"), " on this computer again, and use the new link. Setup continues where you left off."));
 
 function choose() {
   return h("section", { class: "steps" },
     h("h1", {}, "Keep your files safe"),
-    h("p", { class: "lead" }, "Your files are copied, encrypted, to a disk of your own or to the computers of people you trust. If your computer is lost, everything comes back. There is no company in between."),
+    h("p", { class: "lead" }, "Your files are copied, encrypted, to a disk of your own or to the computers of people you trust. If your computer is lost, you can recover everything. There is no company in between."),
     h("div", { class: "ways" },
       card("#/disk", "disk", "Just me, with a disk", "Back up to a USB disk, a share or a bucket. You can invite people later."),
       card("#/new", "home", "I am the first", "Begin, then invite a friend or your family."),
@@ -64,15 +64,15 @@ function begin(known) {
     h("input", { type: "radio", name: "homes", value: count, checked: count === String(typed.homes ?? 2), onchange: () => { remember({ homes: count }); explain(); } }), label));
   return h("section", { class: "steps" },
     h("h1", {}, "Begin"),
-    form("Make my home", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings, homes: Number(typed.homes ?? 2) }),
+    form("Set up capsa", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings, homes: Number(typed.homes ?? 2) }),
       ownName(),
-      h("fieldset", { "aria-describedby": "homes-note" }, h("legend", {}, "How many homes will take part, yours included?"), h("div", { class: "choices" }, choices), note)));
+      h("fieldset", { "aria-describedby": "homes-note" }, h("legend", {}, "How many households will take part, including yours?"), h("div", { class: "choices" }, choices), note)));
 }
 
 function meaningOf(homes) {
   if (homes === 2) return "Each of you keeps a complete, encrypted copy of what the other stores. If one computer is lost, the other has everything.";
-  if (homes === 3) return "Each file lies at all three homes. Two computers may be lost at once.";
-  return "Each file lies at your home and at three others. Three computers may be lost at once.";
+  if (homes === 3) return "Each file is stored in all three households, so your files survive the loss of two computers at once.";
+  return "Each file is stored in your household and in three others, so your files survive the loss of three computers at once.";
 }
 
 function join(known) {
@@ -86,11 +86,11 @@ function join(known) {
       const facts = await call("POST", "/first-steps/invite", { invite: text });
       remember({ invite: text.match(/capsa-invite:\w+\s*$/i)?.[0] }); // what is around it may be a recovery kit
       return facts.reached ? connected(facts) : warning(facts.problem, facts.hint,
-        "You can join now all the same: it completes by itself as soon as one of them answers.", [button("Try again", () => invite.check(), { picture: "again" })]);
+        "You can still join now. Joining completes automatically as soon as a member's computer answers.", [button("Try again", () => invite.check(), { picture: "again" })]);
     } catch (problem) {
       if (problem.status === 409) return spent(problem, text);
       if (!/capsa-card:/i.test(text)) throw problem;
-      return warning("This is a contact card, not an invite.", "To join, ask for an invite. With your 24 recovery words, a card leads back to your own files:", waysBack(text));
+      return warning("This is a contact card, not an invite.", "To join, ask for an invite. With your 24 recovery words, a card lets you recover your own files:", waysBack(text));
     }
   }
 
@@ -114,9 +114,9 @@ function join(known) {
   return h("section", { class: "steps" }, h("h1", {}, "Join"), form("Join", known, make, invite.element, ownName(), question));
 }
 
-const spent = (problem, invite) => warning(sentences(problem), "If you are a member already, this one still leads back to your own files:", waysBack(invite));
+const spent = (problem, invite) => warning(sentences(problem), "If you are a member already, you can still use this invite to recover your own files:", waysBack(invite));
 
-const ownName = () => nameField("name", "Your name", "The others see it.", { autocomplete: "given-name", autofocus: !typed.name });
+const ownName = () => nameField("name", "Your name", "Other members see this name.", { autocomplete: "given-name", autofocus: !typed.name });
 
 addEventListener("hashchange", show);
 document.addEventListener("visibilitychange", () => document.hidden || call("GET", "/first-steps").then(({ made }) => made && enter(), (problem) => problem.status === 404 && enter()));

@@ -354,7 +354,7 @@ class Folder {
   }
 
   async makeFolder() {
-    const name = await askText("New folder", "Name", "Make it");
+    const name = await askText("New folder", "Name", "Create");
     if (!name) return;
     try {
       await call("POST", "/folders", { key: this.prefix + name });

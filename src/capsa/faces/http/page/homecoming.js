@@ -72,7 +72,7 @@ export async function show(_place, main) {
       h("ul", { class: "items" }, own.map(folderRow), unscheduled.map(unscheduledRow)),
       ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
-        "A backup needs your keys, and they lock again soon.", button("Let capsa open them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
+        "A backup needs your keys, and they lock again soon.", button("Let capsa unlock them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
       Object.entries(backups.on_problem).map(([name, command]) =>
         h("p", { class: "note" }, `When something was wrong, “${name}” ran `, h("span", { class: "mono" }, command.join(" ")), ". To run it here, set it as on_problem in capsa.toml.")));
     follow();
@@ -108,7 +108,7 @@ export async function show(_place, main) {
         if (into) await act([folder], "/local/backups/relocate", { into, wait: true });
       }, { look: "plain" }),
       job && button("Restore without waiting", () => act([folder], "/restorations"), { look: "plain" }),
-      job?.progress && confirmed("Go on although files are missing?", "The folder is backed up as it is on this computer. If members are off, wait for them instead, and try again.", "Go on without them", "/backups/resume", { anyway: true }),
+      job?.progress && confirmed("Continue although files are missing?", "The folder is backed up as it is on this computer. If members are off, wait for them instead, and try again.", "Continue without them", "/backups/resume", { anyway: true }),
       confirmed(`Stop backing up ${folder.key}?`, "What is stored stays under Files. The folder is not brought back to this computer.", "Do not bring it back", "/backups/dismiss")));
   }
 
@@ -159,7 +159,7 @@ function computerRow(computer, folders, leads, again) {
 
   async function replace() {
     const { loss } = computer.revoked ? {} : await call("POST", "/revocations/preview", { id: computer.node });
-    const text = ["It is shut out of the network for good. If you find it again, set it up anew with your 24 words.", ...lossLines(loss)];
+    const text = ["It is permanently removed from the network. If you find it again, you must set it up again with your 24 words.", ...lossLines(loss)];
     if (!await ask(`Replace “${name}”?`, text.join(" "), "Replace it", { danger: true })) return;
     await call("POST", "/replacements", { id: computer.node });
     await again();

@@ -19,11 +19,11 @@ export async function openInvite() {
   text.value = made.invite;
   const code = h("div", { class: "code" });
   const dialog = openDialog("Invite a person",
-    h("p", {}, "This invite is for ", h("strong", {}, "one person"), `. It works once, until ${until}. Whoever has it can join: send it in a way that others cannot read.`),
+    h("p", {}, "This invite is for ", h("strong", {}, "one person"), `. It works once, until ${until}. Anyone who has it can join, so send it over a private channel.`),
     h("div", { class: "actions" },
       button("Copy a message with it", () => copyText(message, text), { look: "primary", autofocus: true }),
       navigator.share && button("Send …", () => navigator.share({ text: message }).catch(() => {}), { picture: "share" })),
-    h("label", { for: "invite" }, "Or the invite alone, to paste"), text,
+    h("label", { for: "invite" }, "Or copy only the invite"), text,
     h("p", {}, button("Copy the invite", () => copyText(made.invite, text), { look: "plain" })),
     h("figure", {}, code, h("figcaption", { class: "quiet" }, "Or let the person scan this from your screen.")));
   dialog.classList.add("inviting");

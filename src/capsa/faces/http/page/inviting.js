@@ -52,6 +52,6 @@ function show(place, { invite, expires }) {
       navigator.share && button("Send", () => navigator.share({ text: invite }).catch(() => {}), { picture: "share" }),
       h("a", { class: "button", href: file, download: "capsa-invite.txt" }, "Save as a file"),
       button("Another one", () => { forgetInvite(); showInvite(place); }, { look: "plain" })),
-    h("p", { class: "note" }, `It lets one person join, until ${day(expires)}. Send it in a way that others cannot read. They open capsa, choose “I was invited”, and paste it, or scan the code.`))));
+    h("p", { class: "note" }, `It lets one person join, until ${day(expires)}. Send it over a private channel. They open capsa, choose “I was invited”, and paste it, or scan the code.`))));
   drawCode(code, invite, "The invite as a code to scan").catch(notifyProblem);
 }

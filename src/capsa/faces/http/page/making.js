@@ -42,12 +42,12 @@ export function form(label, known, make, ...fields) {
   return h("form", { onsubmit: submit, oninput: () => { wrong.textContent = ""; } }, fields,
     h("fieldset", { class: "sharing" }, h("div", {}, h("label", { for: "space", class: "asked" }, "How much space do you give the others?"), h("div", { class: "row amount" }, space, "GB at most"),
       h("p", { class: "note", id: "space-note" }, `This disk has ${size(known.free)} free. You can change it later.`)),
-    h("fieldset", {}, h("legend", {}, "Do the others live in another house?"),
-      choice("checkbox", "router", "Yes, ask my router to let them through", ROUTER_NOTE, { checked: Boolean(typed.router), onchange: ({ target }) => remember({ router: target.checked }) }))),
+    h("fieldset", {}, h("legend", {}, "Do the other members live in another household?"),
+      choice("checkbox", "router", "Yes, ask my router to forward a port", ROUTER_NOTE, { checked: Boolean(typed.router), onchange: ({ target }) => remember({ router: target.checked }) }))),
     h("details", {}, h("summary", {}, "Protect it with a passphrase"),
       h("label", { for: "passphrase" }, "Passphrase"), passphrase,
       h("p", { class: "note", id: "passphrase-note" }, "You type it when you use your files. Without one, whoever can read this computer's disk can read them. You can set it later, too.")),
-    h("p", { class: "note" }, "Everything is kept in the folder ", h("span", { class: "mono" }, known.folder), "."),
+    h("p", { class: "note" }, "capsa's data directory is ", h("span", { class: "mono" }, known.folder), "."),
     wrong,
     h("div", { class: "actions" }, button("Back", () => { location.hash = ""; }, { look: "plain", picture: "back" }), go));
 }
@@ -65,7 +65,7 @@ export async function enter() {
   if (lost) localStorage.setItem("homecoming", "begun");
   if (location.hash === "#/disk") localStorage.setItem("with-disk", "chosen");
   document.getElementById("main").replaceChildren(h("div", { class: "making", role: "status" },
-    h("h1", {}, "Your home is ready"), h("progress", { "aria-label": "Starting" }), h("p", { class: "quiet" }, "It starts now. This takes a few seconds.")));
+    h("h1", {}, "capsa is set up"), h("progress", { "aria-label": "Starting" }), h("p", { class: "quiet" }, "The node is starting, which takes a few seconds.")));
   for (;;) {
     try {
       if ((await fetch("/api/v1/first-steps", { cache: "no-store" })).status === 404) break;

@@ -4,7 +4,7 @@ import { call, Problem } from "./api.js";
 import { askForm, field, h, notify } from "./dom.js";
 
 const PLACES = {
-  keychain: "capsa puts your keys into this computer's keychain, which opens when you log in.",
+  keychain: "capsa puts your keys into this computer's keychain, which is unlocked when you log in.",
   file: "This computer has no keychain for capsa, so the passphrase is saved in a file. Anyone who can read this disk can then read and remove all your files: allow it if the disk is encrypted.",
 };
 
@@ -13,7 +13,7 @@ const secret = (name, label, autocomplete, autofocus) => field(name, label, { ty
 // The promise says whether the person allowed it.
 export async function allowUnattended() {
   const { offered_place: place } = await call("GET", "/settings");
-  return askForm("Let capsa open your keys", "Allow it", ({ passphrase }) => call("PUT", "/settings/unattended", { passphrase, place }),
+  return askForm("Let capsa unlock your keys", "Allow it", ({ passphrase }) => call("PUT", "/settings/unattended", { passphrase, place }),
     h("p", {}, "A backup needs your keys while you are not there to type the passphrase."), h("p", {}, PLACES[place]),
     secret("passphrase", "Passphrase", "current-password", true));
 }
@@ -24,12 +24,12 @@ export async function changePassphrase(has) {
     return call("PUT", "/settings/passphrase", { old, new: fresh });
   };
   if (!await askForm(has ? "Change the passphrase" : "Set a passphrase", "Save", send,
-    h("p", {}, "It holds for this computer. If you forget it, your 24 recovery words still bring everything back."),
-    has && secret("old", "Present passphrase", "current-password", true), secret("fresh", "New passphrase", "new-password", !has), secret("again", "The same again", "new-password"))) return;
+    h("p", {}, "The passphrase applies only to this computer. If you forget it, your 24 recovery words still bring everything back."),
+    has && secret("old", "Current passphrase", "current-password", true), secret("fresh", "New passphrase", "new-password", !has), secret("again", "Repeat the new passphrase", "new-password"))) return;
   notify("The new passphrase is set.");
   const { folders, unattended } = await call("GET", "/local/backups");
   if (!unattended && folders.some(({ state }) => state !== "stopped")) await allowUnattended();
 }
 
 export const removePassphrase = () => askForm("Remove the passphrase", "Remove it", ({ old }) => call("PUT", "/settings/passphrase", { old, new: null }),
-  h("p", {}, "Anyone who can read this computer's disk can then read all your files."), secret("old", "Present passphrase", "current-password", true));
+  h("p", {}, "Anyone who can read this computer's disk can then read all your files."), secret("old", "Current passphrase", "current-password", true));

@@ -42,4 +42,4 @@ export const good = (text) => h("div", { class: "road" }, icon("check"), h("p", 
 export const warning = (title, ...lines) =>
   h("div", { class: "road silent" }, icon("warning"), h("p", {}, h("strong", {}, title)), lines.filter(Boolean).map((line) => h("p", { class: Array.isArray(line) ? "actions" : null }, line)));
 
-export const connected = ({ founder }) => good(`Connected to ${founder ? `the network that ${founder} began` : "a network"}.`);
+export const connected = ({ founder }) => good(`Connected to ${founder ? `the network that ${founder} founded` : "a network"}.`);

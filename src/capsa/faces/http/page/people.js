@@ -31,7 +31,7 @@ export class People {
     const own = person.owner === this.status.owner;
     const me = members.find((one) => one.owner === this.status.owner);
     const inviter = members.find((one) => one.owner === person.inviter);
-    const by = !person.inviter ? "began this network" : inviter ? `invited by ${inviter === me ? "you" : inviter.name}` : "invited by a former member";
+    const by = !person.inviter ? "founded this network" : inviter ? `invited by ${inviter === me ? "you" : inviter.name}` : "invited by a former member";
     return {
       person,
       own,

@@ -39,7 +39,7 @@ function showWayIn(place, again) {
 
 function showAway(place, again) {
   place.replaceChildren(h("section", { class: "problem", role: "alert" }, icon("clock"), h("h1", {}, "The node on this computer does not answer."),
-    h("p", {}, "Open capsa from the menu, or type ", h("code", {}, "capsa web"), ". This page goes on by itself as soon as it runs.")));
+    h("p", {}, "Open capsa from the menu, or type ", h("code", {}, "capsa web"), ". This page reconnects automatically as soon as capsa is running.")));
   const timer = setInterval(async () => {
     try {
       if ((await fetch("/healthz", { cache: "no-store" })).ok) {

@@ -10,8 +10,8 @@ const RIGHTS = { read: "Read files", add: "Add files", delete: "Rename and remov
 export const describeKey = ({ can, folder, expires }) => `can ${can.join(", ")} in ${folder ?? "all folders"}${expires ? `, until ${day(expires)}` : ""}`;
 
 export async function makeKey() {
-  const folder = field("folder", "The only folder that it reaches", { required: true });
-  const made = await askForm("A key for a program", "Make the key",
+  const folder = field("folder", "The only folder that it can access", { required: true });
+  const made = await askForm("An access key for a program", "Make the key",
     (values) => call("POST", "/settings/keys", { name: values.name.trim(), folder: values.all ? null : values.folder.trim(), can: Object.keys(RIGHTS).filter((right) => values[right]) }),
     field("name", "Name of the program", { required: true, autofocus: true }), folder,
     choice("checkbox", "all", "All folders instead", "", { onchange: ({ target }) => { folder.querySelector("input").disabled = target.checked; } }),

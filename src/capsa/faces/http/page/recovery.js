@@ -35,7 +35,7 @@ export function tryWords(done) {
     }
   }
 
-  const dialog = openDialog("Try the way back", h("p", {}, "Take the printed page, and type these of its 24 words. Then you know that it works."),
+  const dialog = openDialog("Test recovery", h("p", {}, "Take the printed page, and type these of its 24 words. Then you know that it works."),
     h("form", { class: "words", onsubmit: check },
       fields.map((field) => h("div", {}, h("label", { for: field.id }, `Word ${field.dataset.place}`), field)),
       wrong, h("footer", { class: "actions" }, h("button", { class: "primary" }, "Check"))));

@@ -41,7 +41,7 @@ export async function show(folder, main, after = "") {
         h("span", { class: "quiet" }, facts.filter(Boolean).join(" · "))),
       row.state === "gone" ? h("span", { class: "quiet" }, "gone") : button("Take back", (event) => back(event, row.key), { "aria-label": `Take back ${name}` }));
   })));
-  if (next) main.append(h("p", { class: "actions" }, button("Show the next ones", () => show(folder, main, next).catch(notifyProblem))));
+  if (next) main.append(h("p", { class: "actions" }, button("Show more", () => show(folder, main, next).catch(notifyProblem))));
 }
 
 async function tellBack(key, now) {

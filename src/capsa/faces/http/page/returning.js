@@ -17,7 +17,7 @@ export function waysBack(card) {
 }
 
 export const lost = (known) => comeBack(known, "Bring everything back", "You need your 24 recovery words, and your backup disk or the contact card from your recovery page.");
-export const another = (known) => comeBack(known, "Another computer of yours", "It will show all your files. Your other computers go on as they are.");
+export const another = (known) => comeBack(known, "Another computer of yours", "It will show all your files. Your other computers are not affected.");
 
 function comeBack(known, title, lead) {
   typed.computer ??= known.computer;

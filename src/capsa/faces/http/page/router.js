@@ -3,7 +3,7 @@
 import { call } from "./api.js";
 import { askForm, button, field, h, notify, notifyProblem } from "./dom.js";
 
-export const ROUTER_NOTE = "One of two houses needs this. It opens one port, for members only and never for this page, and only on the router that this computer uses now.";
+export const ROUTER_NOTE = "Of two households, at least one must accept incoming connections. capsa forwards one port, only on the router that this computer uses now. The port is for members' nodes, and never exposes the web UI.";
 
 export const routerLines = ({ map_port: wanted, state, sentence, advice }) => [
   h("p", { class: { open: "good", failed: "warn", elsewhere: "warn" }[state] ?? "quiet" }, sentence),
@@ -24,7 +24,7 @@ export function routerButtons({ map_port: wanted, state }) {
 }
 
 export const askHost = (host) => askForm("A name for this house", "Save", (values) => call("PUT", "/router", { host: values.host.trim() }),
-  h("p", {}, "If both houses get a new address in one night, they lose each other. A name that follows the address prevents that: many routers offer one, as “dynamic DNS”."),
+  h("p", {}, "If both households get a new IP address at the same time, their computers can no longer find each other. A dynamic DNS name prevents that, and many routers offer one."),
   field("host", "Host name", { value: host, placeholder: "home.example.net", spellcheck: "false", autofocus: true }));
 
 export const pasteCard = () => askForm("Find a member", "Connect", async ({ card }) => {

@@ -33,7 +33,7 @@ export async function show(_place, main) {
   return keepShowing(main, EVERY_MS, async () => {
     const [now, copies, router, { keys }] = await Promise.all(["/settings", "/settings/copies", "/router", "/settings/keys"].map((path) => call("GET", path)));
     return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), computer(now),
-      group("Keys for programs", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
+      group("Access keys", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
         row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))));
   });
 }
@@ -47,20 +47,20 @@ const space = ({ capacity, used, free, in_bucket }, { copies, holders, suggested
     "Other computers", { type: "number", min: 1, max: 64, value: Math.max(suggested, 1) }, (value) => call("PUT", "/settings/copies", { copies: Number(value) })));
 
 const line = ({ limit_upload: limit, paused_until: paused }, router) => group("Internet",
-  single("Upload limit", limit ? `${Number((limit * 8e-6).toPrecision(3))} Mbit/s` : "None.", "A limit leaves room for calls and films. Leave it empty for none.",
-    "Megabits a second", { type: "number", min: 0.16, max: 1e6, step: "any", required: false, value: limit ? Number((limit * 8e-6).toPrecision(3)) : "" }, (value) => change({ limit_upload: Math.round(value * 125000) })),
+  single("Upload limit", limit ? `${Number((limit * 8e-6).toPrecision(3))} Mbit/s` : "None.", "A limit leaves bandwidth for calls and video. Leave the field empty for no limit.",
+    "Megabits per second", { type: "number", min: 0.16, max: 1e6, step: "any", required: false, value: limit ? Number((limit * 8e-6).toPrecision(3)) : "" }, (value) => change({ limit_upload: Math.round(value * 125000) })),
   paused ? row("Pause", h("p", { class: "warn" }, `No copies are sent until ${dayAndTime(paused)}.`), act("Go on now", () => change({ pause: 0 })))
     : row("Pause", "Send no copies for a while.", PAUSES.map((hours) => act(count(hours, "hour"), () => change({ pause: hours * 3600 }), { "aria-label": `Pause for ${count(hours, "hour")}` }))),
   row("Router", routerLines(router), routerButtons(router)),
-  row("Host name", router.host || "None. With one, the others always find this house.", act("Change …", () => askHost(router.host), { "aria-label": "Change … Host name" })));
+  row("Host name", router.host || "None. With a dynamic DNS name, other members can always find this computer.", act("Change …", () => askHost(router.host), { "aria-label": "Change … Host name" })));
 
 const computer = ({ name, passphrase, place }) => group("This computer",
   single("Name", name, "All members see it.", "Name of this computer", { value: name, maxlength: 64 }, (value) => change({ name: value })),
   passphrase ? row("Passphrase", "It protects your keys on this disk.", act("Remove …", removePassphrase, { look: "plain", "aria-label": "Remove … Passphrase" }), act("Change …", () => changePassphrase(true), { "aria-label": "Change … Passphrase" }))
     : row("Passphrase", "None: anyone who can read this disk can read your files.", act("Set one …", () => changePassphrase(false))),
-  passphrase && (place ? row("Keys for backups", `capsa opens them by itself, from ${place === "file" ? "a file" : "the keychain"}.`, act("Do not allow", () => call("DELETE", "/settings/unattended")))
-    : row("Keys for backups", "Backups will stop when your keys lock.", act("Let capsa open them …", allowUnattended))),
-  row("Phone", "Open this page on a phone in the house.", act("Let a phone in", letPhoneIn)),
+  passphrase && (place ? row("Keys for backups", `capsa unlocks them automatically, using ${place === "file" ? "a file" : "the keychain"}.`, act("Do not allow", () => call("DELETE", "/settings/unattended")))
+    : row("Keys for backups", "Backups will stop when your keys lock.", act("Let capsa unlock them …", allowUnattended))),
+  row("Phone", "Open this page on a phone in the house.", act("Connect a phone", letPhoneIn)),
   row("First steps", "Your recovery words, and starting with this computer.", h("a", { class: "button", href: "#/welcome/", "aria-label": "Open the first steps" }, "Open")));
 
 // Suggest more copies in `place` whenever more computers could keep them, until the person answers.

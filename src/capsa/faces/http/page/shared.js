@@ -62,7 +62,7 @@ async function front() {
   const others = albums.filter(({ own }) => !own);
   return { mark: JSON.stringify(albums), draw: () => (albums.length
     ? [group("From the others", others, !others.length && h("p", { class: "quiet" }, "The others publish nothing yet.")), group("From you", albums.filter(({ own }) => own), h("p", {}, adding))]
-    : [empty("people", "No albums yet", "Publish a folder, and all members see it here. What they publish appears here, too. Were you sent the text of a shared file? Paste it into the search under Files.", adding)]) };
+    : [empty("people", "No albums yet", "Publish a folder, and all members see it here. What they publish appears here, too. Were you sent a share token (cap)? Paste it into the search under Files.", adding)]) };
 }
 
 function card(album) {

@@ -15,16 +15,16 @@ export async function openShare(entries) {
   const caps = [];
   for (const { key, name, folder } of entries) caps.push((await meanwhile(`Sharing ${name} …`, call("POST", "/share", { key: bare(key), folder: Boolean(folder) }))).cap);
   const cap = caps.join("\n");
-  const field = h("textarea", { readonly: true, rows: 3, class: "mono", "aria-label": "The text to share", onfocus: () => field.select() });
+  const field = h("textarea", { readonly: true, rows: 3, class: "mono", "aria-label": "The share token", onfocus: () => field.select() });
   field.value = cap;
   openDialog(`Share ${nameOf(entries)}`,
-    h("p", {}, h("strong", {}, "For members only."), " Any member who has this text can read what you share, as it is now. This cannot be taken back."),
+    h("p", {}, h("strong", {}, "For members only."), " Any member who has this token can read what you share, as it is now. A token cannot be revoked."),
     field,
-    h("p", { class: "quiet" }, "They paste it into “Search all files” on their own page."),
-    h("footer", {}, button("Copy the text", async () => {
+    h("p", { class: "quiet" }, "They paste it into “Search all files” in their own web UI."),
+    h("footer", {}, button("Copy the token", async () => {
       field.select();
       await navigator.clipboard?.writeText(cap).catch(() => document.execCommand("copy"));
-      notify("The text is copied. Send it to a member.");
+      notify("The token is copied. Send it to a member.");
     }, { look: "primary", autofocus: true })));
 }
 

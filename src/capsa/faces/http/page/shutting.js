@@ -52,8 +52,8 @@ export async function openTheft(device, name, leads, changed) {
     "The files that you stored from it stay yours.",
     found.stored > 0 && "Copies that it keeps for others are lost. The other computers make new ones.",
   ];
-  const end = () => "This cannot be undone. If you find it again, set it up anew with your 24 recovery words.";
-  await open({ id: device.node, title: `Was “${name}” lost or stolen?`, go: "Shut it out", lines, end, stolen: true }, (done) => advise(name, leads, done), changed);
+  const end = () => "This cannot be undone. If you find the computer, you must set it up again with your 24 recovery words.";
+  await open({ id: device.node, title: `Was “${name}” lost or stolen?`, go: "Revoke it", lines, end, stolen: true }, (done) => advise(name, leads, done), changed);
 }
 
 // Show what `POST /revocations` would do, and do it if the person says so.
@@ -115,7 +115,7 @@ async function open({ id, title, go, lines, end, stolen = false, invitees }, tel
 // What whoever has the computer can still do, and what helps against that.
 function advise(name, leads, { told, secret, loss }) {
   const old = secret?.outdated.map((one) => one.name) ?? [];
-  const dialog = openDialog("It is shut out",
+  const dialog = openDialog("It is revoked",
     h("p", {}, `“${name}” can no longer connect to anybody here.`, !told && ` ${ALONE}`),
     ...lossLines(loss).map((line) => h("p", { class: "bad" }, line)),
     old.length > 0 && h("p", {}, `Update capsa on the computers of ${list(old)}, then finish the change of the network's secret: `, h("code", {}, "capsa help rotate"), " says how. Until then, they are less well protected."),
@@ -125,7 +125,7 @@ function advise(name, leads, { told, secret, loss }) {
       h("li", {}, h("strong", {}, "Pretend to be you"), ", if capsa had no passphrase there, or they learn it. ",
         leads ? ["Then be quick: have another person take over this network from you. ", h("code", {}, "capsa help succession"), " says how."]
           : "Then ask the person who leads this network to remove you, and join again with new recovery words."),
-      h("li", {}, h("strong", {}, "Use an invite"), " that lies there. Look whether you know everybody in the list of people."),
-      h("li", {}, h("strong", {}, "Pass on texts"), " by which you shared files. For members, these go on opening them.")),
+      h("li", {}, h("strong", {}, "Use an invite"), " that is stored there. Check that you know everybody in the list of people."),
+      h("li", {}, h("strong", {}, "Pass on share tokens"), " that are stored there. Members can still open your shared files with them.")),
     h("footer", {}, button("Done", () => dialog.close(), { look: "primary", autofocus: true })));
 }

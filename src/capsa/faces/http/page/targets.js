@@ -25,7 +25,7 @@ function importTarget() {
 function removeTarget({ id, name, only_there: only }) {
   return askForm(`Stop using ${name}?`, "Stop using it", ({ force }) => call("POST", `${TARGETS}/remove`, { name: id, force: Boolean(force) }),
     h("p", {}, "It is no longer updated. Nothing is deleted from it.", only > 0 && ` ${size(only)} are only there, and are copied to this computer first.`),
-    only > 0 && choice("checkbox", "force", "It is lost for good", "Give up that data if it cannot be read."));
+    only > 0 && choice("checkbox", "force", "It is permanently lost", "Give up that data if it cannot be read."));
 }
 
 // Return what says how far a target is, and its running or failed `job`.
@@ -59,7 +59,7 @@ export function targetCards(targets, jobs, others) {
     h("h2", {}, "Disks and buckets"),
     ...targets.map((target) => card(target, jobs.get(target.id))),
     sheet("plus", targets.length ? "Add another disk" : "Back up to a disk, too",
-      h("p", {}, "A USB disk, a share or a bucket gets a complete, encrypted copy. With it, your 24 recovery words bring everything back. Several disks can take turns."),
+      h("p", {}, "A USB disk, a share or a bucket gets a complete, encrypted copy. With it, your 24 recovery words bring everything back. You can rotate several disks."),
       jobs.has("") && jobLine(jobs.get("")),
       h("p", { class: "actions" }, button("Add a disk or a bucket …", doing(addTarget), { look: targets.length || others ? "" : "primary" }),
         others && button("Import a member's disk …", doing(importTarget), { look: "plain" }))),

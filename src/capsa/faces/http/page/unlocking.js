@@ -31,7 +31,7 @@ function question(open, locked) {
       }
     };
     const dialog = openDialog("Your files are locked", h("form", { onsubmit: submit },
-      h("p", {}, "Your passphrase opens them for eight hours."),
+      h("p", {}, "Your passphrase unlocks them for eight hours."),
       h("label", { for: "passphrase" }, "Passphrase"), passphrase, wrong,
       h("footer", { class: "actions" }, go, button("Not now", () => dialog.close()))));
     dialog.addEventListener("close", () => reject(locked));

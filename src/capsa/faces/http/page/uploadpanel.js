@@ -27,7 +27,7 @@ export function showUploads(corner) {
   const rest = h("p", { class: "quiet" });
   // These stay the same elements while the numbers change: a click takes longer than the time between two drawings.
   const pause = iconButton("pause", "Pause", () => queue.pause());
-  const resume = iconButton("play", "Go on", () => queue.resume());
+  const resume = iconButton("play", "Resume", () => queue.resume());
   const again = iconButton("again", "Try all again", () => queue.retry());
   const fold = iconButton("minus", "Hide the files", () => { open = false; draw(); });
   const unfold = iconButton("plus", "Show the files", () => { open = true; draw(); });
@@ -52,7 +52,7 @@ export function showUploads(corner) {
     head.textContent = more ? `${count(more, "file")} to go` : failed.length ? `${count(failed.length, "file")} not stored` : `${count(queue.done, "file")} stored`;
     if (heard.textContent !== head.textContent && !more) heard.textContent = head.textContent;
     told.textContent = problem ? [problem.message, problem.hint].join(" ")
-      : away ? "Waits for the node on this computer."
+      : away ? "Waiting for the node on this computer."
       : paused ? "Paused." : more ? [speed(rate), left(total, rate), failed.length && `${failed.length} not stored`].filter(Boolean).join(" · ") : failed.length || !queue.short ? "" : "The top of the page says whether they have all their copies.";
     told.className = problem ? "bad" : "quiet";
     bar.hidden = !more;
@@ -113,10 +113,10 @@ async function offerRest(corner) {
   const end = () => panel.remove();
   const panel = h("section", { class: "uploads sheet" },
     h("header", {}, h("div", {}, h("h2", {}, `${count(records.length, "upload")} interrupted`),
-      h("p", { class: "quiet" }, records.every((one) => one.handle) ? "Go on where it stopped." : "Choose the same files again to go on where it stopped."))),
+      h("p", { class: "quiet" }, records.every((one) => one.handle) ? "Resume the upload where it stopped." : "Choose the same files again to resume the upload where it stopped."))),
     h("ul", {}, records.slice(0, 5).map(({ key, size: all }) => h("li", {}, h("div", {}, h("span", { class: "name" }, nameOf(key)),
       h("span", { class: "quiet" }, there.has(key) ? `${size(there.get(key))} of ${size(all)} are here` : size(all))))),
     records.length > 5 && h("li", { class: "quiet" }, `and ${count(records.length - 5, "more", "more")}`)),
-    h("div", { class: "actions" }, button("Go on", () => { end(); goOn(records); }, { look: "primary" }), button("Forget them", () => { end(); forget(records); })));
+    h("div", { class: "actions" }, button("Resume", () => { end(); goOn(records); }, { look: "primary" }), button("Forget them", () => { end(); forget(records); })));
   corner.append(panel);
 }

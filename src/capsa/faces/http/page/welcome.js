@@ -37,7 +37,7 @@ export async function show(_place, main) {
       h("a", { class: "button", href: "#/network/" }, "Go to Network"))),
     h("section", { class: "sheet phone" }, draw("picture"), h("div", {}, h("h2", {}, "Are your photos on your phone?"),
       h("p", {}, "Open this page there, and store them from it."),
-      button("Let a phone in", () => letPhoneIn().catch(notifyProblem)))),
+      button("Connect a phone", () => letPhoneIn().catch(notifyProblem)))),
     h("p", { class: "actions" }, h("a", { class: "button", href: "#/files/" }, "Go to your files"))));
   update(known);
 
@@ -47,7 +47,7 @@ export async function show(_place, main) {
       part.element.classList.toggle("done", done);
       part.element.querySelector(".mark").replaceChildren(done ? draw("check") : "");
     }
-    lead.textContent = parts.every((part) => part.element.classList.contains("done")) ? "Everything is set up." : "Your home is ready. This makes it safe:";
+    lead.textContent = parts.every((part) => part.element.classList.contains("done")) ? "Everything is set up." : "capsa is set up. These steps make your files safe:";
   }
 
   let timer = 0;
@@ -79,15 +79,15 @@ function people() {
   const text = h("p", { role: "status" });
   const invite = h("div", {});
   const far = h("div", { class: "far" });
-  const element = part("Bring somebody in", text, far, invite);
+  const element = part("Invite somebody", text, far, invite);
   let state = "";
   return { element, update(known) {
     const here = known.others.filter((node) => node.state === "alive");
     const now = !known.admitted ? "waiting" : known.others.length ? "together" : "alone";
     text.textContent = {
-      waiting: "You have joined, and wait to be let in: that happens by itself as soon as one of the others is there. Leave this computer on.",
+      waiting: "You have joined, and are waiting to be admitted. That happens automatically as soon as another member's computer is online. Leave this computer on.",
       alone: "Send an invite to the person with whom you share space. Their computer keeps your files, and yours keeps theirs; neither can read the other's.",
-      together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} here.` : `${names(known.others)} took part, but is not there now. Copies are made when both computers are on.`,
+      together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} here.` : `${names(known.others)} has joined, but is offline now. Copies are made when both computers are on.`,
     }[now];
     const way = JSON.stringify(known.router);
     if (way !== far.dataset.shown) far.replaceChildren(...routerLines(known.router), h("div", {}, known.toDo.local && routerButtons(known.router)[0]));
@@ -137,14 +137,14 @@ function firstFile() {
   async function find() {
     const { holders } = await call("GET", `/holders/${stored.split("/").map(encodeURIComponent).join("/")}`);
     const away = holders.filter((holder) => !holder.here);
-    text.textContent = away.length ? `${stored.slice(7)} is safe at ${names(away)}'s.` : `${stored.slice(7)} lies on this computer. It is copied as soon as somebody else is here.`;
+    text.textContent = away.length ? `${stored.slice(7)} is safe at ${names(away)}'s.` : `${stored.slice(7)} is stored on this computer. It is copied as soon as another member is online.`;
     element.dataset.safe = away.length > 0;
     return away.length;
   }
 
   return { element, update(known) {
     if (stored && element.dataset.safe !== "true") find().catch(() => {});
-    if (!stored && !choose.disabled) text.textContent = known.files.length ? "Your first files are stored." : "Or any other file. You see here where it lies.";
+    if (!stored && !choose.disabled) text.textContent = known.files.length ? "Your first files are stored." : "Or any other file. This page then shows where it is stored.";
     choose.classList.toggle("primary", !known.files.length);
     return known.files.length > 0;
   } };
@@ -169,7 +169,7 @@ function backup(choose) {
   const element = part("Back up your folders", text, h("p", {}, choose ? button("Choose a folder …", doing(choose), { picture: "shield" })
     : h("a", { class: "button", href: "#/backups/" }, draw("shield"), "Choose folders")));
   return { element, update({ kept }) {
-    text.textContent = kept.length ? `capsa backs up ${new Intl.ListFormat("en").format(kept.map(({ key }) => key))} by itself.` : "Choose them once, and capsa stores what changes by itself.";
+    text.textContent = kept.length ? `capsa backs up ${new Intl.ListFormat("en").format(kept.map(({ key }) => key))} automatically.` : "Choose them once, and capsa backs up their changes automatically.";
     return kept.length > 0;
   } };
 }
@@ -177,7 +177,7 @@ function backup(choose) {
 function words() {
   const text = h("p", {});
   const print = button("Show and print", () => printKit().catch(notifyProblem), { picture: "text" });
-  const element = part("Print the recovery words", text, h("p", { class: "actions" }, print, button("Try the way back", () => tryWords(() => dispatchEvent(new Event("capsa:changed"))))));
+  const element = part("Print the recovery words", text, h("p", { class: "actions" }, print, button("Test recovery", () => tryWords(() => dispatchEvent(new Event("capsa:changed"))))));
   return { element, update(known) {
     const tried = known.toDo.words_tried !== null;
     print.classList.toggle("primary", !tried && known.files.length > 0);
@@ -194,17 +194,17 @@ function service(first) {
     start.disabled = true;
     try {
       await call("POST", "/service", { node: first.node });
-      text.textContent = "One moment: it starts anew.";
+      text.textContent = "One moment: capsa is restarting.";
     } catch (problem) {
       notifyProblem(problem);
       start.disabled = false;
     }
   });
-  const element = part("Let it run by itself", text, h("p", {}, start));
+  const element = part("Run capsa in the background", text, h("p", {}, start));
   return { element, update({ toDo }) {
     start.hidden = toDo.starts_alone;
     text.textContent = toDo.starts_alone ? "It starts with this computer. If you typed a command, you may close that window."
-      : "Until then, it ends when you log out, or close the window where you typed the command.";
+      : "Until then, capsa stops when you log out, or close the window where you typed the command.";
     return toDo.starts_alone;
   } };
 }

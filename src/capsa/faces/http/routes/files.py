@@ -199,7 +199,7 @@ async def remove_file(call: Call, query: Remove) -> Removed:
     What was removed can be restored from the bin, usually for 30 days.
     """
     if not as_key(call.key):  # a script's variable may have been empty
-        raise UsageError("This address names no file or folder, so nothing was removed.", "Give its key.")
+        raise UsageError("This address names no file or folder, so nothing was removed.", "Give its path.")
     if query.recursive and query.version is not None:
         raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
     expected = await check_conditions(call, call.key, conditions_of(call.request))
@@ -207,7 +207,7 @@ async def remove_file(call: Call, query: Remove) -> Removed:
     if query.recursive and not recursive:
         file = await _look_up(call, call.key)
         if file is None or file.kind == "folder":
-            raise UsageError("Conditions cannot be heeded for a folder.", "Remove its files one by one.")
+            raise UsageError("Conditional headers cannot be applied to a folder.", "Remove its files one by one.")
     removed = await call.files.remove(call.key, version=query.version, recursive=recursive, expected=expected)
     return Removed(tuple(removed))
 
@@ -221,7 +221,7 @@ async def send_content(
 ) -> Response:
     """Send a stored file of some `size`, or the part that is asked for; `headers` tell of the whole."""
     if request.headers.get("sec-fetch-dest") in _PARTS_OF_PAGES:
-        return problem(403, "A stored file cannot be a part of a page.", "Open it by itself.")
+        return problem(403, "A stored file cannot be embedded in a web page.", "Open it by itself.")
     wanted, status = range(size), 200
     part = wanted_range(request.headers, current, size) if request.method == "GET" else None  # RFC 9110, 14.2
     if part is not None and not part:

@@ -121,7 +121,7 @@ async def list_program_keys(call: Call) -> ProgramKeys:
 async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
     """Make a key for a program."""
     if not body.can or Right.LOCK in body.can:
-        raise UsageError("A key needs a right: to read, to add or to remove files.")
+        raise UsageError("An access key needs at least one permission: to read, to add or to remove files.")
     connection = await call.connection()  # a key may open what the passphrase protects
     key = new_access_key(body.name, body.folder, body.can, now=connection.clock.now(), entropy=connection.entropy)
     warnings = await add_access_key(connection, key)

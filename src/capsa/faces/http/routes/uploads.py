@@ -146,12 +146,12 @@ async def append_to_upload(call: Call) -> Response:
     upload = _find(call)
     offset = call.request.headers.get("upload-offset", "")
     if not (offset.isascii() and offset.isdecimal() and len(offset) <= _DIGITS_MAX):
-        raise UsageError("It is not said where these bytes belong.", "Send the header Upload-Offset.")
+        raise UsageError("The position of this data in the upload is missing.", "Send the header Upload-Offset.")
     if call.request.headers.get("upload-complete", "?0") not in ("?0", "?1"):
         raise UsageError("The header Upload-Complete cannot be understood.", "Write ?1 or ?0.")
     if (sha256 := call.request.headers.get("upload-sha256")) is not None:
         upload = uploads_of(call).take_over(upload, int(offset), sha256)
-    broken = ChangedError("The connection broke.", "Ask how far the upload is, and go on there.")
+    broken = ChangedError("The connection broke.", "Ask for the upload's offset, and resume from there.")
     try:
         await uploads_of(call).append(upload, int(offset), content_of(call.request, broken))
     except OffsetError as error:
@@ -275,11 +275,15 @@ def _split(data: bytearray) -> list[NewFile]:
     try:
         listed = decode_strictly(bytes(data[: max(end, 0)]), list[SmallFile])
     except ValueError as error:
-        raise UsageError(f"The first line does not list the files: {error}.", "See the API's page.") from None
+        raise UsageError(
+            f"The first line does not list the files: {error}.", "See the HTTP API reference in the manual."
+        ) from None
     if len(listed) > FILES_MAX:
         raise UsageError(f"These are more than {FILES_MAX:,} files.", "Send fewer at once.")
     if end + 1 + sum(file.size for file in listed) != len(data):
-        raise UsageError("The files have other sizes than the list says.", "Send all bytes that it tells of.")
+        raise UsageError(
+            "The files have other sizes than the list says.", "Send exactly the bytes that the list announces."
+        )
     files, start = [], end + 1
     for file in listed:
         files.append(NewFile(file.key, bytes(data[start : start + file.size]), file.modified))

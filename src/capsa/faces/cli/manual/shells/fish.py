@@ -9,7 +9,7 @@ from capsa.faces.cli.manual.syntax import Argument, Takes, arguments_of, common_
 
 _HEAD: Final = r"""# Completion of capsa for fish, made by 'capsa completion fish'.
 
-# The command that was typed, and with --home the home, one a line; the value of --home is no command.
+# Prints the command that was typed, or with --home the data directory. The value of --home is not a command.
 function __capsa_typed
     set -l tokens (commandline -opc)
     set -l home
