@@ -23,6 +23,7 @@ from capsa.core.files.long_keys import shorten
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED
+from capsa.core.targets.layout import README, Descriptor
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError, UsageError
 
 NFC = "caf\N{LATIN SMALL LETTER E WITH ACUTE}"
@@ -597,3 +598,25 @@ def test_folders_that_a_restore_has_not_finished_are_not_stored_but_their_files_
     found = list(walk(str(tree), ""))
     assert [one.key for one in found if isinstance(one, Job)] == ["half/file", "private"]
     assert Skipped("unfilled", "part") in found
+
+
+DESCRIPTOR = Descriptor(1, "0123456789abcdef", "USB", "a" * 64, "b" * 64, 30).encode()
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "is_target"),
+    [
+        ("target.json", DESCRIPTOR, True),
+        ("target.json.copy", DESCRIPTOR, True),
+        ("0123456789abcdef/README.txt", README, True),
+        ("notes.txt", b"mine", False),
+        ("target.json", b'{"version": 2}', False),
+        ("0123456789abcdef/README.txt", b"mine", False),
+        ("saved/README.txt", README, False),
+    ],
+    ids=["descriptor", "its copy", "being created", "ordinary", "other JSON", "other note", "note elsewhere"],
+)
+def test_a_folder_with_the_name_of_a_target_is_skipped_only_if_it_is_one(tree, name, content, is_target):
+    fill(tree, f"capsa-target/{name}")
+    (tree / "capsa-target" / name).write_bytes(content)
+    assert found(tree).keys() == {"t/capsa-target" if is_target else f"t/capsa-target/{name}"}

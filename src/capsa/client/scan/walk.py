@@ -9,7 +9,7 @@ import errno
 import os
 import stat
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
@@ -29,7 +29,7 @@ from capsa.core.files.long_keys import anchor_of, is_deep, shorten
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX, UNFINISHED
-from capsa.core.targets.layout import FOLDER as TARGET_FOLDER
+from capsa.core.targets import layout
 from capsa.errors import CapsaError, UsageError, from_os_error
 
 _SURELY_SHORT: Final = 256
@@ -42,8 +42,8 @@ class Skipped(Struct, frozen=True):
     """Something in the tree that is not stored, which is no failure.
 
     `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
-    `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`; a `large` file; or the content of a folder that
-    is a `cache`, or `tagged` otherwise.
+    `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`; a `target`; a `large` file; or the content of a
+    folder that is a `cache`, or `tagged` otherwise.
     """
 
     key: str
@@ -257,22 +257,34 @@ class _Walk:
                 failure = from_os_error(error, f"{shown(here.path_of(name))} cannot be read", hint)
                 reported.append(Stored(here.key_of(part_of(name)), error=failure))
                 continue
-            if (what := reason_to_skip(name, status, self._borders)) is not None:
+            if (what := reason_to_skip(name, status, self._borders, here.path_of)) is not None:
                 reported.append(Skipped(here.key_of(part_of(name)), what))
             else:
                 statuses[name] = status
         return statuses
 
 
-def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str | None:
-    """Return why something is skipped; None if it is not."""
+def reason_to_skip(name: str, status: os.stat_result, borders: Borders, path_of: Callable[[str], str]) -> str | None:
+    """Return why an entry of a folder is skipped; None if it is not."""
     if name.startswith(".") and name.endswith(PART_SUFFIX):
         return "part"
     if stat.S_ISDIR(status.st_mode):
-        return "target" if name == TARGET_FOLDER else borders.reason(status)
+        return "target" if name == layout.FOLDER and _is_target(Path(path_of(name))) else borders.reason(status)
     if borders.size_max is not None and stat.S_ISREG(status.st_mode) and status.st_size > borders.size_max:
         return "large"
     return None if borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
+
+
+def _is_target(folder: Path) -> bool:
+    """Whether a folder has a target's descriptor, or the note that a target gets first and that a damaged one keeps."""
+    for name in (layout.DESCRIPTOR, layout.DESCRIPTOR_COPY):
+        with suppress(CapsaError):
+            layout.Descriptor.parse(_read_start(folder.parent / name, layout.DESCRIPTOR_SIZE_MAX))
+            return True
+    with suppress(OSError):  # the walk reports a folder that cannot be read
+        notes = (one / layout.README_NAME for one in folder.iterdir() if layout.is_target_id(one.name))
+        return any(_begins_with(note, layout.README.splitlines()[0]) for note in notes)
+    return False
 
 
 class FoundTag(NamedTuple):
@@ -291,13 +303,18 @@ def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTa
 
 
 def _begins_with(path: Path, header: bytes) -> bool:
+    return _read_start(path, len(header)) == header
+
+
+def _read_start(path: Path, size: int) -> bytes:
+    """Return the first bytes of a regular file; none if it is something else, or cannot be read."""
     try:
         if not stat.S_ISREG(path.lstat().st_mode):
-            return False
+            return b""
         with os.fdopen(open_unnoticed(path, _READING), "rb", buffering=0) as file:
-            return file.read(len(header)) == header
+            return file.read(size)
     except OSError:
-        return False
+        return b""
 
 
 def shown(text: str) -> str:

@@ -21,17 +21,24 @@ from capsa.errors import FormatError, HomeError
 
 FOLDER: Final = "capsa-target"
 DESCRIPTOR: Final = f"{FOLDER}/target.json"
+DESCRIPTOR_COPY: Final = f"{DESCRIPTOR}.copy"
 DESCRIPTOR_SIZE_MAX: Final = 4096
 STATES: Final = "states"
 VERSION: Final = 1
 ID_SIZE: Final = 8
 NAME_SIZE_MAX: Final = 64
+README_NAME: Final = "README.txt"
 README: Final = (
     b"This folder is an encrypted backup, made by capsa. Do not change or delete anything in it.\r\n"
     b"To get the files back, install capsa, run 'capsa recover --from FOLDER', and type the 24 recovery words.\r\n"
 )
 _STATE_NAME: Final = re.compile(rf"{STATES}/([0-9a-f]{{16}})-(\d{{10}})-(\d{{12}})", re.ASCII)
 _Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+
+
+def is_target_id(name: str) -> bool:
+    """Whether a name has the form of a target's id."""
+    return re.fullmatch(rf"[0-9a-f]{{{2 * ID_SIZE}}}", name) is not None
 
 
 class _Versioned(Struct):

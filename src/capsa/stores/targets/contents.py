@@ -13,8 +13,10 @@ from msgspec.structs import replace
 from capsa.core.control.targets import TargetAddress
 from capsa.core.targets.layout import (
     DESCRIPTOR,
+    DESCRIPTOR_COPY,
     DESCRIPTOR_SIZE_MAX,
     README,
+    README_NAME,
     STATES,
     Descriptor,
     StateName,
@@ -30,7 +32,6 @@ _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
 _OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-": "--", "--store ": "the address "}
 """The options of a store in a bucket that errors name, and those of a target in their place."""
-_DESCRIPTOR_COPY: Final = f"{DESCRIPTOR}.copy"
 _STATES_MAX: Final = 1_000_000
 _FIRST_READ_SIZE: Final = 1024 * 1024
 
@@ -107,14 +108,14 @@ async def _read_descriptor(bucket: Bucket) -> Descriptor | None:
     with suppress(FormatError, HomeError):  # the damage may be in the version
         if found:
             return Descriptor.parse(found[0])
-    found = await bucket.get(_DESCRIPTOR_COPY, 0, DESCRIPTOR_SIZE_MAX) or found
+    found = await bucket.get(DESCRIPTOR_COPY, 0, DESCRIPTOR_SIZE_MAX) or found
     return Descriptor.parse(found[0]) if found else None
 
 
 async def create_target(requests: Requests, descriptor: Descriptor) -> None:
     """Create a target among the objects at an address. It exists once its descriptor does, which comes last."""
-    await requests.put(f"{descriptor.folder}/README.txt", [README])
-    for name in (_DESCRIPTOR_COPY, DESCRIPTOR):
+    await requests.put(f"{descriptor.folder}/{README_NAME}", [README])
+    for name in (DESCRIPTOR_COPY, DESCRIPTOR):
         await requests.put(name, [descriptor.encode()])
 
 
@@ -127,7 +128,7 @@ async def repair_descriptor(requests: Requests, descriptor: Descriptor) -> None:
             return found[0] if found and Descriptor.parse(found[0]) == descriptor else None
         return None
 
-    for name, other in ((DESCRIPTOR, _DESCRIPTOR_COPY), (_DESCRIPTOR_COPY, DESCRIPTOR)):
+    for name, other in ((DESCRIPTOR, DESCRIPTOR_COPY), (DESCRIPTOR_COPY, DESCRIPTOR)):
         if await read(name) is None and (intact := await read(other)):
             await requests.put(name, [intact])
 
