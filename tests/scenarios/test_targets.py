@@ -207,7 +207,7 @@ def test_a_full_target_keeps_its_last_update(tell, room, local_copy):
     @tell
     async def story(ann):
         finished, ann.usb.quota = ann.now, ann.usb.size + room
-        await remove_old(ann)
+        await ann.remove("old")
         await ann.put("a", "b", "c", local_copy=local_copy)
         for _ in range(3):
             [done] = await ann.sync()
@@ -233,6 +233,88 @@ def test_a_full_target_gets_space_from_its_bin(tell, room):
         await ann.put("new")
         await ann.update()
         await ann.check()
+
+
+async def fill_up(ann, room=0):
+    """Leave the drive with one file that is only in a forgotten snapshot, and without space for a new one."""
+    await ann.put("large", size=6 * LARGE)
+    await ann.snapshot()
+    await ann.update()
+    await ann.remove("large")
+    await ann.update()
+    ann.usb.quota = ann.usb.size + room
+    await ann.put("new", size=3 * LARGE)
+    await ann.forget_snapshots()
+
+
+async def fail_to_update(ann, *days):
+    for passed in days:
+        ann.pass_days(passed)
+        assert [(one.state, one.failure) for one in await ann.sync()] == [("failed", "usb is full.")]
+
+
+@pytest.mark.parametrize("room", few([0, 140_000]))
+def test_forgotten_snapshots_make_room_on_a_full_target_after_the_period_of_its_bin(tell, room):
+    @tell
+    async def story(ann):
+        await fill_up(ann, room)
+        await fail_to_update(ann, 0, BIN_DAYS - 1, 2)
+        assert await ann.recovered() == ann.history[-3]
+        ann.pass_days(1)
+        assert (await ann.update()).freed > 4 * LARGE
+        await ann.check()
+
+
+@full
+def test_a_full_target_keeps_the_last_versions_of_files_that_were_replaced_or_moved(tell):
+    @tell
+    async def story(ann):
+        finished, ann.usb.quota = ann.now, ann.usb.size
+        await remove_old(ann)
+        await ann.store({"moved": finished.files["old"]})
+        await ann.remove("kept")
+        await ann.put("kept", size=6 * LARGE)
+        await fail_to_update(ann, 0, *[BIN_DAYS + 1] * 3)
+        assert await ann.recovered() == finished
+
+
+@at_every_request("pulled", "killed")
+def test_making_room_on_a_full_target_is_interrupted(tell, how, first):
+    async def story(ann, request):
+        await fill_up(ann)
+        interruption = Interruption(ann, how, request)
+        await ann.sync()
+        came = await interruption.end()
+        await fail_to_update(ann, 0, BIN_DAYS + 1)
+        ann.pass_days(1)
+        await ann.update()
+        await ann.check()
+        return came
+
+    sweep(tell, story, first)
+
+
+@full
+def test_a_full_target_with_an_incomplete_update_keeps_its_last_complete_state(tell):
+    @tell
+    async def story(ann):
+        complete = names_in(ann.usb, "states")[-1]
+        ann.places.pull(ann.usb)
+        await ann.add(other := SimDrive(), "/media/other")
+        ann.circle.host("ann").disk.capacity = 10**9  # so little that blocks do not wait for the other drive
+        await ann.put("elsewhere", local_copy=False)
+        ann.places.pull(other)
+        ann.places.plug(ann.usb, USB)
+        for number in range(3):
+            await ann.put(f"small {number}", size=100)
+            await ann.sync()
+        await ann.remove("elsewhere")
+        await ann.put("new")
+        ann.usb.quota = ann.usb.size
+        for _ in range(3):
+            ann.pass_days(BIN_DAYS + 1)
+            assert "usb is full." in [one.failure for one in await ann.sync()]
+        assert complete in ann.usb.objects
 
 
 @full
@@ -410,6 +492,48 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
         assert ann.usb.size < before - 3 * LARGE
         for name, requests in changed.items():
             assert all(prefix_of(ann, name) in path[:24] for method, path in requests if method in {"put", "delete"})
+        await ann.check()
+
+
+async def remove_at_laptop(ann, *keys):
+    """Remove files on a second computer, which does not use the drive."""
+    ann.add_computer("laptop", capacity=0)
+    await ann.circle.met("ann", "laptop")
+    await asyncio.sleep(30)
+    for key in keys:
+        await ann.remove(key, "laptop")
+    await asyncio.sleep(30)
+
+
+def test_what_a_computer_without_the_target_removes_is_not_listed_after_a_recovery(tell):
+    @tell
+    async def story(ann):
+        ann.places.pull(ann.usb)
+        await ann.put("never copied")
+        await ann.forget_snapshots()
+        await remove_at_laptop(ann, "old", "never copied")
+        ann.places.plug(ann.usb, USB)
+        await ann.outlast_bin()
+        assert (await ann.update()).freed > LARGE / 2
+        await ann.check()
+        assert await ann.at("laptop", take_inventory) == await ann.at("ann", take_inventory) == ann.now
+
+
+@full
+def test_a_node_without_keys_keeps_the_content_of_what_another_computer_has_removed(tell):
+    @tell
+    async def story(ann):
+        ann.places.pull(ann.usb)
+        await ann.put("never copied")
+        listed = ann.now
+        await remove_at_laptop(ann, "old", "never copied")
+        ann.pass_days(1)
+        ann.places.plug(ann.usb, USB)
+        await asyncio.sleep(40)
+        assert await ann.recovered() == listed
+        await ann.forget_snapshots("laptop")
+        await asyncio.sleep(30)
+        await ann.update()
         await ann.check()
 
 

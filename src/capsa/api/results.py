@@ -491,6 +491,9 @@ class RecoveredHome(Struct, frozen=True):
 
     `warnings` say why files may be missing. `replaced` is the id of the computer that it was asked to replace.
     `backups` are the kept folders of the owner's computers.
+
+    After a recovery from a `source`, it is `complete` only if all that is listed can be restored. `missing` has the
+    paths of up to 1,000 files that cannot, and `damaged_snapshots` the ids of such snapshots.
     """
 
     home: str
@@ -503,6 +506,9 @@ class RecoveredHome(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     replaced: str = ""
     backups: Backups = Backups()
+    complete: bool = True
+    missing: tuple[str, ...] = ()
+    damaged_snapshots: tuple[str, ...] = ()
 
 
 def moment_if(seconds: float) -> datetime | None:

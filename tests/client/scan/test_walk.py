@@ -617,6 +617,6 @@ DESCRIPTOR = Descriptor(1, "0123456789abcdef", "USB", "a" * 64, "b" * 64, 30).en
     ids=["descriptor", "its copy", "being created", "ordinary", "other JSON", "other note", "note elsewhere"],
 )
 def test_a_folder_with_the_name_of_a_target_is_skipped_only_if_it_is_one(tree, name, content, is_target):
-    fill(tree, f"capsa-target/{name}")
+    fill(tree, "beside", f"capsa-target/{name}")
     (tree / "capsa-target" / name).write_bytes(content)
-    assert found(tree).keys() == {"t/capsa-target" if is_target else f"t/capsa-target/{name}"}
+    assert found(tree).keys() == {"t/beside", "t/capsa-target" if is_target else f"t/capsa-target/{name}"}

@@ -6,30 +6,61 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
+from typing import Final
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
 from capsa.client.catalog.current import Branch
+from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.copies.replication import glance_at_summary
 from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.core.batches import batched
+from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.commands import Done
-from capsa.core.control.targets import RelyOnTarget
+from capsa.core.control.targets import DeviceMark, RelyOnTarget, RemovalsCopied
 from capsa.core.copies.grades import Grade
+from capsa.core.messages import LIST_MAX
+from capsa.core.targets.removals import find_removals
 from capsa.errors import CapsaError
+
+_REMOVALS_AT_ONCE: Final = 8192
 
 
 async def sync_targets(
     connection: HomeConnection, names: Sequence[str] = (), *, check: bool = False, progress: Progress = ignore_progress
 ) -> list[TargetUpdate]:
     """Do as `update_targets`. With unlocked keys, also free the space of what has been in their bins long enough."""
-    may_delete = None if connection.opened is None else partial(_is_calm, connection)
+    may_delete = None
+    if connection.opened is not None and await ask_targets(connection):
+        await _copy_removals(connection)
+        may_delete = partial(_is_calm, connection)
     done = await update_targets(connection, names, check=check, may_delete=may_delete, progress=progress)
     if done and connection.opened is not None and await _join_fork(connection):
         return await update_targets(connection, names, progress=progress)
     return done
+
+
+async def _copy_removals(connection: HomeConnection) -> None:
+    """Copy the removals that the owner's other computers have made of this one's files into its own catalog.
+
+    If that fails, the node keeps the content of these files on the targets.
+    """
+    link = connection.link
+    with suppress(CapsaError):
+        contents, chain = await connection.contents(), await link.ask(TellChain(), ChainReply)
+        own = {contents.owner.device, chain.device, *chain.ended}
+        others = [head for device, head in contents.newest.items() if device not in own]
+        own_roots = [root for device, root in contents.roots.items() if device in own]
+        removals = await contents.drive(find_removals(own_roots, [contents.roots[head.device] for head in others]))
+        for some in batched(removals, _REMOVALS_AT_ONCE):
+            await connection.files().recorder.transact(partial(CatalogTransaction.copy_in, entries=some))
+        if not (contents.gaps or contents.awaited):
+            marks = tuple(DeviceMark(head.device, head.sequence) for head in others[:LIST_MAX])
+            await link.ask(RemovalsCopied(marks), Done)
 
 
 async def _join_fork(connection: HomeConnection) -> bool:

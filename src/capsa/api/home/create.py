@@ -24,8 +24,10 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.copies.replication import ask_summary
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.needs.count import count_files
+from capsa.client.needs.missing import Missing, find_missing
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -34,7 +36,9 @@ from capsa.core.members import statements
 from capsa.core.members.cards import ContactCard, Invite, parse_invite
 from capsa.core.members.roster import Roster
 from capsa.core.signatures import encode_signed
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
+from capsa.core.text.quantities import join as join_words
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 
@@ -50,6 +54,7 @@ _STANDING_SECONDS: Final = 15.0
 """Within which a member that is up says whether the owner is one, too: dialling alone may take ten."""
 _STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
 """Another member may know what one that refuses does not know yet."""
+_NAMED_MAX: Final = 10
 _COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
 _FALLEN_BACK: Final = "The newest catalog from {} is not available, so the last complete catalog is used."
@@ -271,11 +276,45 @@ async def recovering(
             counts = recovered.keys, recovered.answered, recovered.others
             if passphrase:
                 await _count_once(connection)
-            yield replace(connection, facts=facts), RecoveredHome(*_ids(connection.home), *counts, warnings)
+            missing = Missing(is_catalog_whole=True) if source is None else await _find_missing(connection, recovered)
+            found = RecoveredHome(
+                *_ids(connection.home),
+                *counts,
+                (*warnings, *_name_missing(missing)),
+                complete=missing.is_nothing,
+                missing=tuple(missing.paths),
+                damaged_snapshots=tuple(missing.snapshots),
+            )
+            yield replace(connection, facts=facts), found
     except BaseException:
         if fresh and not met:
             _remove_what_is_new(root, before)
         raise
+
+
+async def _find_missing(connection: HomeConnection, recovered: Recovered) -> Missing:
+    missing = Missing()
+    with unless_unreadable():
+        missing = await find_missing(connection.link, await connection.contents())
+    missing.is_catalog_whole &= not (recovered.unreadable or recovered.fallen_back)
+    return missing
+
+
+def _name_missing(missing: Missing) -> list[str]:
+    """Return sentences that name the first of the files and snapshots that cannot be restored."""
+
+    def first(names: Sequence[str], count: int) -> str:
+        return join_words([*names[:_NAMED_MAX], *([f"{count - _NAMED_MAX:,} more"] if count > _NAMED_MAX else [])])
+
+    sentences, ids = [], [one[:ID_SHOWN] for one in missing.snapshots]
+    if missing.files:
+        names = first(missing.paths, missing.files)
+        sentences.append(f"The content of {count_of(missing.files, 'file')} is missing: {names}.")
+    if ids:
+        sentences.append(f"{count_of(len(ids), 'snapshot')} cannot be restored completely: {first(ids, len(ids))}.")
+    if not missing.is_catalog_whole:
+        sentences.append("A part of your catalog cannot be read, so further files may be missing.")
+    return sentences
 
 
 async def _count_once(connection: HomeConnection) -> None:

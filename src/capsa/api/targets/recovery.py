@@ -19,6 +19,7 @@ from capsa.core.signatures import decode_signed
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.targets.state import state_key
 from capsa.core.text.quantities import count_of, show_age
+from capsa.core.text.times import rfc3339
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import list_states, read_descriptor, read_newest_state
@@ -42,8 +43,14 @@ class TargetSource:
         notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
         if done.lacking:
             notes.append(
-                f"It lacks {count_of(done.lacking, 'block')}. 'capsa verify' names the files that need them."
+                f"It lacks {count_of(done.lacking, 'block')}."
                 " If you have another target, run 'capsa recover --from' with that one, too."
+            )
+        if done.lacking and done.complete_as_of:
+            when = rfc3339(done.complete_as_of + 1)
+            notes.append(
+                f"Its last complete update was on {show_moment(done.complete_as_of)}. To get the files of that time,"
+                f" run 'capsa bin restore --at {when}', then 'capsa restore FOLDER --at {when} -o DIR'."
             )
         return notes
 

@@ -14,12 +14,21 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
+from capsa.api.targets.space import offer_releases
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, TargetLine, TargetWork, Task, WorkOnTarget
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.targets.layout import NAME_SIZE_MAX
 from capsa.core.targets.state import state_key
-from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, UsageError
+from capsa.errors import (
+    CapsaError,
+    IntegrityError,
+    NoSpaceError,
+    NotFoundError,
+    RefusedError,
+    UnreachableError,
+    UsageError,
+)
 from capsa.stores.targets.directory import is_absence
 
 _BIN_DAYS_MAX: Final = 3650
@@ -147,6 +156,8 @@ async def _update(
         except NoSpaceError:
             if may_delete is None or not await may_delete():
                 raise
+            with suppress(NotFoundError, IntegrityError, UnreachableError):  # what is in its bin may go all the same
+                await offer_releases(connection, line.id)
             done = await run_task(connection, Task.COLLECT, line.id, progress=progress)
             freed = done.freed
     except CapsaError as error:

@@ -277,6 +277,7 @@ class CatalogTransaction:
         self.entries: list[Entry] = []
         self.ended: list[ClaimId] = []
         """The claims to release as soon as another node has the head: with its replaced pages, `RELEASED_MAX`."""
+        self._copied: Sequence[Entry] = ()
         self._superseded: list[Replaced] = []
         self._retired: list[Replaced] = []
 
@@ -374,6 +375,11 @@ class CatalogTransaction:
         """Publish a head that only takes over entries of other catalogs."""
         await self._publish(shares, may_use_reserve=may_use_reserve)
 
+    async def copy_in(self, entries: Sequence[Entry]) -> None:
+        """Publish a head that only copies some entries of other catalogs, as they are."""
+        self._copied = entries
+        await self._publish((), may_use_reserve=False)
+
     async def _publish(
         self,
         shares: Sequence[TakenOver],
@@ -446,7 +452,7 @@ class CatalogTransaction:
             steps = insert(
                 self.before.roots.get(self.chain),
                 entries,
-                taken=[entry for share in shares for entry in share.entries],
+                taken=[*self._copied, *(entry for share in shares for entry in share.entries)],
                 secret=owner.keys.convergence,
                 new_claim=lambda: page_claim(recorder.new_claim()),
                 compact=(await recorder.forms()).for_owner,

@@ -1,7 +1,8 @@
 """The data that an owner needs, and the claims that keep it.
 
-Begin with `walk`, which defines what is needed. `count` grades it, `releases` checks that a release harms none of it,
-and `unneeded` finds the claims that keep nothing of it. `offload` frees this computer of its own copy.
+Begin with `walk`, which defines what is needed. `count` grades it, and `missing` names what cannot be restored.
+`releases` checks that a release harms none of it, and `unneeded` finds the claims that keep nothing of it. `offload`
+frees this computer of its own copy.
 
 May use, of the packages beside it: `catalog`, `commit`, `copies`, `files`, `listings`.
 """

@@ -596,5 +596,8 @@ _REPLIES: Replies = {
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,
     targets.RelyOnTarget: Done,
+    targets.RemovalsCopied: Done,
+    targets.ListHeldBack: targets.HeldBack,
+    targets.ReleaseOnTarget: Done,
 }
 COMMAND_MESSAGES = kinds_of(_REPLIES)

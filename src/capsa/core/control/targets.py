@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
-from capsa.core.messages import Claim16, Count, Id, Message, Text
+from capsa.core.messages import Blob, Blobs, Claim16, Claims16, Count, Id, Message, Text
 
 TARGETS_MAX: Final = 32
 SnapshotIds = Annotated[tuple[Text, ...], Meta(max_length=1024)]
@@ -154,6 +154,8 @@ class TargetWork(Message, array_like=True, frozen=True):
     """The Unix time of the newest state that was recovered."""
     elsewhere: Count = 0
     """How many of the `lacking` blocks are on other targets, which are absent."""
+    complete_as_of: Count = 0
+    """If a recovered state lacks blocks, the Unix time of the last one before it that lacked none."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):
@@ -166,3 +168,38 @@ class RelyOnTarget(Message, frozen=True, array_like=True):
     code = 306
     id: Text
     lacks: SnapshotIds | None = None
+
+
+class RemovalsCopied(Message, frozen=True, array_like=True):
+    """Say that this computer's catalog has those removals of these `heads` that concern it. The reply is `Done`.
+
+    If they are the newest heads, targets may now get the releases that came from the owner's other computers.
+    """
+
+    code = 307
+    heads: Annotated[tuple[DeviceMark, ...], Meta(max_length=1024)]
+
+
+class ListHeldBack(Message, frozen=True, array_like=True):
+    """Ask for the next claims that are released on this computer, but not on a target. The reply is `HeldBack`."""
+
+    code = 308
+    id: Text
+    after: Annotated[bytes, Meta(max_length=16)] = b""
+
+
+class HeldBack(Message, frozen=True, array_like=True):
+    code = 309
+    catalogs: Annotated[tuple[Blobs, ...], Meta(max_length=2)]
+    """The signed heads of the target's newest state, and of its last complete one."""
+    claims: Claims16
+    last: Annotated[bytes, Meta(max_length=16)]
+    """The claim to go on after; empty at the end."""
+
+
+class ReleaseOnTarget(Message, frozen=True, array_like=True):
+    """Have the next `Task.COLLECT` write a release of `HeldBack` claims, if the target is full. The reply is `Done`."""
+
+    code = 313
+    id: Text
+    release: Blob

@@ -1,7 +1,7 @@
 """Targets: folders and buckets with a complete, encrypted copy of a computer's files.
 
 `layout` names what is stored on one, `state` is the record that makes it recoverable, and `deletion` decides what may
-go.
+go. `removals` finds what other computers have removed from the catalog that goes to a target.
 
 May use, of the packages beside it: `catalog`.
 """

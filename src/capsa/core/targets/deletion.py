@@ -10,6 +10,15 @@ from capsa.core.targets.layout import StateName
 
 _SPARE_STATES: Final = 2
 """The newest states always stay, so that one damaged file does not make the whole target useless."""
+_RESERVE_SIZE_MIN: Final = 32 * 1024
+
+
+def reserve_size(store_size: int, segment_size: int) -> int:
+    """Return the bytes to reserve beside a store: for the releases of all its claims, and for compacting objects.
+
+    Compaction copies up to half of each object that it frees, and at most one segment at a time.
+    """
+    return max(_RESERVE_SIZE_MIN, min(store_size * 9 // 16, segment_size * 5 // 4 + store_size // 4096))
 
 
 def binning_time(now: float, states: Sequence[StateName]) -> float:

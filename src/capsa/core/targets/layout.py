@@ -3,6 +3,7 @@
     capsa-target/target.json                    the descriptor
     capsa-target/ID/states/PREFIX-NUMBER-TIME   a state: the newest one of a prefix is its last finished update
     capsa-target/ID/PREFIX/                     one computer's store, as in a bucket
+    capsa-target/ID/PREFIX/reserve/             space that is given up when the target is full
 
 All but the descriptor is below the target's id. So nothing is ever written to another disk that takes its place.
 """
@@ -24,6 +25,7 @@ DESCRIPTOR: Final = f"{FOLDER}/target.json"
 DESCRIPTOR_COPY: Final = f"{DESCRIPTOR}.copy"
 DESCRIPTOR_SIZE_MAX: Final = 4096
 STATES: Final = "states"
+RESERVE: Final = "reserve"
 VERSION: Final = 1
 ID_SIZE: Final = 8
 NAME_SIZE_MAX: Final = 64

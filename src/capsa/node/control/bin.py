@@ -31,6 +31,7 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import concurrently, flat_task_group
 
 _RECENT_SECONDS: Final = 1.0
@@ -50,8 +51,11 @@ _Outcome: TypeAlias = _Had | NotFoundError | UnreachableError
 class BinHandlers(Component):
     """Answers the commands that look into the bin, and take out of it."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
+    ) -> None:
         super().__init__(context)
+        self._targets = targets
         self._store = self._storage.store
         self._members = peers.members
         self._links = peers.links
@@ -96,7 +100,8 @@ class BinHandlers(Component):
         told = dict(zip(nodes, await concurrently(self._ask_heads(one, message.before) for one in nodes), strict=True))
         if any(first for node, (_, first) in told.items() if owner_of(node) != self._config.owner):
             told = {node: one for node, one in told.items() if node == me or owner_of(node) != self._config.owner}
-        devices = by_device(head for heads, _ in told.values() for head in heads)
+        on_targets = await self._targets.complete_heads(message.before) if self._targets and not message.nodes else ()
+        devices = by_device([*on_targets, *(head for heads, _ in told.values() for head in heads)])
         first = min((first for _, first in told.values() if first), default=0)
         return OldHeads(fitting([head.signed for head in heads] for heads in devices), first), ()
 

@@ -10,7 +10,7 @@ from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
 from capsa.core.control.claims import Adopt, TakeBack
 from capsa.core.control.copies import Evict, Rescue
-from capsa.core.control.targets import AddTarget, WorkOnTarget
+from capsa.core.control.targets import AddTarget, ListHeldBack, ReleaseOnTarget, RemovalsCopied, WorkOnTarget
 from capsa.core.control.visits import FetchOnline
 from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
@@ -47,8 +47,9 @@ from capsa.node.targets.keeper import TargetKeeper
 
 _FOR_PUTS: Final = {c.Keep, c.Stage, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
-_FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload, AddTarget, WorkOnTarget}
-_CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE
+_FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
+_FOR_TARGETS: Final = {AddTarget, WorkOnTarget, RemovalsCopied, ListHeldBack, ReleaseOnTarget}
+_CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE | _FOR_TARGETS
 """The requests that store, claim, release or name something for the owner."""
 
 
@@ -109,7 +110,7 @@ class CommandHandlers(Component):
             **self._puts.handlers,
             **self._departure.handlers,
             **AdjustmentHandlers(context, peers, replication, upload).handlers,
-            **BinHandlers(context, peers, replication).handlers,
+            **BinHandlers(context, peers, replication, targets).handlers,
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,

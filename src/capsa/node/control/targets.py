@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.core.claims import ReleaseNote
 from capsa.core.control import targets as t
 from capsa.core.control.commands import Done
 from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
@@ -51,6 +52,9 @@ class TargetHandlers(Component):
             t.AddTarget: self._add,
             t.WorkOnTarget: self._work,
             t.RelyOnTarget: self._rely,
+            t.RemovalsCopied: self._note_removals,
+            t.ListHeldBack: self._list_held_back,
+            t.ReleaseOnTarget: self._release,
         }
 
     def closed(self, session: Session) -> None:
@@ -117,6 +121,21 @@ class TargetHandlers(Component):
     def _stop_relying(self) -> None:
         self._relying = None
         self._storage.tier.rely_on_all()
+
+    async def _note_removals(self, session: Session, message: t.RemovalsCopied, payload: memoryview) -> Answer:
+        await self._keeper.note_removals_copied(message.heads)
+        return Done(), ()
+
+    async def _list_held_back(self, session: Session, message: t.ListHeldBack, payload: memoryview) -> Answer:
+        return await self._keeper.held_back(message.id, message.after), ()
+
+    async def _release(self, session: Session, message: t.ReleaseOnTarget, payload: memoryview) -> Answer:
+        note = ReleaseNote.parse(message.release, self._config.network)
+        released = await self._storage.segments.released(self._config.owner, note.claims)
+        if note.owner != self._config.owner or released != set(note.claims):
+            raise RefusedError("A target gets only releases that this computer has.")
+        self._keeper.site(message.id).offered[note.digest] = note
+        return Done(), ()
 
     # --- adding
 

@@ -10,8 +10,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Mapping, Set
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -49,6 +50,8 @@ class PendingReleases(Component):
         self._to_review = set[NodeId]()
         """The members that are still to be asked to review their claims of this home's owner."""
         self._reviewing = set[OwnerId]()
+        self.has_targets: Callable[[], bool] = lambda: False
+        """Returns whether this computer has targets, which get the releases of other computers only later."""
 
     def parse(self, signed: bytes) -> ReleaseNote:
         """Return a release that a command hands in. `RefusedError` on another owner's, else as `ReleaseNote.parse`."""
@@ -112,7 +115,7 @@ class PendingReleases(Component):
         """Take note of a release that another node sent, and that is in the store already."""
         self._storage.released.set()
         if note.owner == self._config.owner:  # another device may have released what this home claimed
-            await self._on_disk(self._claims.end_from_elsewhere, note)
+            await self._on_disk(partial(self._claims.end_from_elsewhere, note, has_targets=self.has_targets()))
 
     async def learn(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
         """Ask nodes that lack blocks whether their claims were released; keep the releases, and return the claims."""

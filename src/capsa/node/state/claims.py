@@ -56,6 +56,8 @@ NEWEST: Final = "head of the pages"
 """Single value: the digest of the head that this home published last."""
 RELEASED_ELSEWHERE: Final = "released elsewhere"
 """Single value: the digest of the last release from another node that ended a claim which was counted here."""
+REMOVED_ELSEWHERE: Final = "removed elsewhere "
+"""Single values, each with a release's digest behind this: its claims, until this home's catalog has their removals."""
 _COMPLETE: Final = "complete head"
 _DUE: Final = -1.0
 """In place of the time since which a claim is stale: some command was told, and may release it at any moment."""
@@ -309,10 +311,12 @@ class ClaimRecords:
         self._copies.end(claims)
 
     @durably
-    def end_from_elsewhere(self, note: ReleaseNote) -> None:
+    def end_from_elsewhere(self, note: ReleaseNote, *, has_targets: bool = False) -> None:
         """Do as `end` for a release that another node sent. Its signer may not have known all that needs the claims."""
         if self._copies.parts_with(note.claims):
             self.database.set_value(RELEASED_ELSEWHERE, note.digest)
+            if has_targets:
+                self.database.set_value(REMOVED_ELSEWHERE + note.digest.hex(), b"".join(note.claims))
         self.end(note.claims)
 
     def in_progress(self, claims: Sequence[bytes]) -> set[bytes]:

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
+from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
+from capsa.core.claims import ReleaseNote
+from capsa.core.control.targets import HeldBack
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
 from capsa.core.store.collection import Allowance
-from capsa.core.targets.deletion import outdated_states, ripe_before
-from capsa.core.targets.layout import STATES
+from capsa.core.targets.deletion import binning_time, outdated_states, ripe_before
+from capsa.core.targets.layout import RESERVE, STATES
 from capsa.errors import NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -20,9 +23,12 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
-from capsa.stores.targets.contents import list_folder, list_states
+from capsa.stores.targets.contents import list_folder, list_states, read_complete_state, read_newest_state
 from capsa.stores.targets.directory import UNFINISHED
+from capsa.stores.targets.reserve import free_reserve
 from capsa.stores.targets.store import TargetStore
+
+_BINNED_AT_ONCE: Final = 500_000
 
 
 class TargetCollector(Component):
@@ -46,6 +52,35 @@ class TargetCollector(Component):
         has_forks = any(owner == self._config.owner for owner, _ in self._members.open_forks())
         return not (update.lacking or update.elsewhere or update.was_ahead or has_forks or self._members.behind())
 
+    async def held_back(self, site: Site, after: bytes) -> HeldBack:
+        """Return the next claims whose releases a target has not got, and the catalogs that may still need them."""
+        owner, key = self._config.owner, self._registry.key
+        async with self._updater.writing(site, compare=False) as (store, _, states):
+            claims = await store.open_claims(owner, after, LIST_MAX)
+            released = await self._storage.segments.released(owner, claims) - await self._updater.still_listed()
+        readers = (read_newest_state, read_complete_state) if released else ()
+        found = [one for read in readers if (one := await read(site.requests, states, key))]
+        catalogs = tuple(dict.fromkeys(state.heads for _, state in found))
+        return HeldBack(catalogs, tuple(sorted(released)), claims[-1] if claims else b"")
+
+    async def make_room(self, site: Site, releases: Collection[ReleaseNote], progress: Progress) -> None:
+        """If that is safe, give up the reserve of a full target until its next update, and write some releases."""
+        if not self._is_safe(progress):
+            return
+        await site.drop_unwritten()  # or it would take the reserve's space
+        await free_reserve(site.requests, self._updater.prefix_among(await list_states(site.requests)))
+        async with self._updater.writing(site, compare=False) as (store, _, states):
+            for note in releases:
+                await store.release(note)
+            now = self._clock.now()
+            for some in batched(await store.collectable(now, limit=_BINNED_AT_ONCE), LIST_MAX):
+                # A newer claim, as that of a moved file, may not have reached the target.
+                claimed = {block for block, _ in await self._storage.segments.covering(some, self._config.owner)}
+                if unneeded := [block for block in some if block not in claimed]:
+                    await store.bin(unneeded, binning_time(now, states))
+            with suppress(NoSpaceError):  # what is in its bin already may go all the same
+                await store.flush()
+
     async def collect(self, site: Site, bin_days: int, progress: Progress) -> None:
         """Collect right after the update that has made this `progress`, if that is safe."""
         if not self._is_safe(progress):
@@ -60,12 +95,17 @@ class TargetCollector(Component):
             while blocks := await store.binned(ripe, retained=is_clock_confirmed):
                 if not await self._discard(site, store, blocks):
                     break
+            if states:
+                with suppress(NoSpaceError):
+                    await self._updater.unlist_spent_parts(site, store, states[-1])
             while freed := await store.compact():
                 progress.freed += freed
             with suppress(NoSpaceError):  # the spool keeps it for the next update
                 await store.flush()
+            complete = await read_complete_state(site.requests, states, self._registry.key)
             for name in outdated_states(states, now=now, ripe=ripe):
-                await site.requests.delete(str(name))
+                if complete is None or name != complete[0]:
+                    await site.requests.delete(str(name))
             await self._delete_unfinished(site, prefix)
             await self._registry.change(site.id, last_collection=int(now), size=await store.size())
         if progress.is_finished:
@@ -85,7 +125,7 @@ class TargetCollector(Component):
 
     async def _delete_unfinished(self, site: Site, prefix: str) -> None:
         """Delete the files that were being written when the disk was pulled."""
-        for folder in (STATES, f"{prefix}/{OBJECTS}", f"{prefix}/{WRITERS}"):
+        for folder in (STATES, f"{prefix}/{OBJECTS}", f"{prefix}/{WRITERS}", f"{prefix}/{RESERVE}"):
             async for name in list_folder(site.requests, folder):
                 if name.endswith(UNFINISHED) and prefix in name.split("-")[0]:
                     await site.requests.delete(name)
@@ -95,7 +135,7 @@ class TargetCollector(Component):
         states, taken = await list_states(site.requests), self._registry.get(site.id).taken
         for prefix in sorted(states.keys() & self._updater.own_prefixes() - {used}):
             if states[prefix][-1].time <= ripe and str(states[prefix][-1]) in taken:
-                for folder in (OBJECTS, WRITERS):
+                for folder in (OBJECTS, WRITERS, RESERVE):
                     async for name in list_folder(site.requests, f"{prefix}/{folder}"):
                         await site.requests.delete(name)
                 for state in states[prefix]:

@@ -9,8 +9,9 @@ from contextlib import suppress
 from typing import Any, Final
 
 from capsa.core.bucket.objects import short_id
-from capsa.core.claims import ClaimPart
-from capsa.core.control.targets import TargetAddress, TargetLine, Task
+from capsa.core.catalog.heads import Head
+from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.control.targets import DeviceMark, HeldBack, TargetAddress, TargetLine, Task
 from capsa.core.ids import BlockId, Buffer, ClaimId
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
@@ -30,7 +31,7 @@ from capsa.node.targets.site import Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Places, read_descriptor, repair_descriptor
+from capsa.stores.targets.contents import Places, list_states, read_complete_state, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError
 
 LOOK_SECONDS: Final = 15.0
@@ -72,6 +73,7 @@ class TargetKeeper(Component, TaskOwner):
         self._storage.tier.read = self._read_relied_on
         replication.fetcher.read_targets = self.read
         replication.offloader.targets = self
+        replication.releases.has_targets = lambda: bool(registry.records)
 
     async def run(self) -> None:
         """Own all work on targets until cancelled."""
@@ -141,7 +143,9 @@ class TargetKeeper(Component, TaskOwner):
             raise _naming(error, name) from None
 
     async def _update(self, site: Site, task: Task, progress: Progress) -> None:
-        name = self.registry.get(site.id).name
+        name, offered = self.registry.get(site.id).name, list[ReleaseNote]()
+        if task is Task.COLLECT:
+            offered, site.offered = list(site.offered.values()), {}
         try:
             descriptor = await site.locate()
             progress.copied, site.evicted = progress.copied + site.evicted, 0
@@ -152,7 +156,7 @@ class TargetKeeper(Component, TaskOwner):
             except NoSpaceError:
                 if task is not Task.COLLECT or progress.was_ahead:
                     raise
-                # A full target gets no releases, but what is in its bin may go.
+                await self._collector.make_room(site, offered, progress)
                 await self._collector.collect(site, descriptor.bin_days, progress)
                 site.reopen()
                 await self._updater.update(site, progress, upkeep=True)
@@ -166,7 +170,8 @@ class TargetKeeper(Component, TaskOwner):
         except CapsaError as error:
             await self._note_failure(site.id, _naming(error, name).message)
             if isinstance(error, NoSpaceError):
-                await site.forget()  # what did not fit waits in the spool, and would be first even if it is removed
+                with suppress(CapsaError):
+                    await site.drop_unwritten()
             raise
         finally:
             site.rests_until = loop_time() + _REST_SECONDS
@@ -187,6 +192,31 @@ class TargetKeeper(Component, TaskOwner):
     async def note_lacks(self, target: str, snapshots: tuple[str, ...]) -> None:
         """Note that of the present catalog, a target lacks only these earlier snapshots."""
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
+
+    async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
+        """As `TargetUpdater.note_removals_copied`."""
+        await self._updater.note_removals_copied(marks)
+
+    async def held_back(self, target: str, after: bytes) -> HeldBack:
+        """As `TargetCollector.held_back`."""
+        site = self.site(target)
+        async with site.turn:
+            return await self._collector.held_back(site, after)
+
+    async def complete_heads(self, before: int) -> list[Head]:
+        """Return the heads of the last complete states before a Unix time that incomplete states have followed.
+
+        The targets keep these for longer than a node keeps old heads.
+        """
+        heads = list[Head]()
+        for site in map(self.site, list(self.registry.records)):
+            with suppress(CapsaError):
+                await site.locate()
+                for names in (await list_states(site.requests)).values():
+                    found = await read_complete_state(site.requests, names, self.registry.key)
+                    if found and found[0] != names[-1] and found[0].time < before:
+                        heads += [Head.parse(signed, self._config.network) for signed in found[1].heads]
+        return heads
 
     async def _note_failure(self, target: str, failure: str) -> None:
         with suppress(DiskError, NoSpaceError):

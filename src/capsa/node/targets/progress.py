@@ -18,6 +18,7 @@ class Progress(Struct):
     is_collection_due: bool = False
     as_of: int = 0
     elsewhere: set[BlockId] = set()
+    complete_as_of: int = 0
     is_finished: bool = False
     """Whether an update has left nothing out."""
     was_ahead: bool = False
@@ -33,4 +34,5 @@ class Progress(Struct):
             self.is_collection_due,
             self.as_of,
             len(self.elsewhere),
+            self.complete_as_of,
         )

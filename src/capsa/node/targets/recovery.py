@@ -27,7 +27,7 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
-from capsa.stores.targets.contents import list_states, read_newest_state, read_state
+from capsa.stores.targets.contents import list_states, read_complete_state, read_newest_state, read_state
 
 
 class StoreWithReleases(BlockStore, Protocol):
@@ -95,6 +95,8 @@ class TargetRecovery(Component):
         await self._take_old_heads(site, [one for one in states if one <= name])
         await self.learn(state)
         progress.as_of = max(progress.as_of, name.time)
+        if state.incomplete and (complete := await read_complete_state(site.requests, states, self._registry.key)):
+            progress.complete_as_of = min(progress.complete_as_of or complete[0].time, complete[0].time)
         return [Head.parse(signed, self._config.network) for signed in state.heads]
 
     async def _take_releases(self, releases: Sequence[bytes]) -> None:
@@ -132,6 +134,9 @@ class TargetRecovery(Component):
             ended = await self._segments.released(owner, [item.claim for item in part.items if not item.retain_until])
             live = await live_blocks(store, part, self._clock.now())
             blocks = {block: item.claim for block, _, item in part.blocks if block in live and item.claim not in ended}
+            # A newer state from another target may need the blocks of an ended claim under a claim of its own.
+            for some in batched([block for block in live if block not in blocks], LIST_MAX):
+                blocks.update(await self._segments.covering(some, owner))
             if blocks:
                 await self._take_blocks(store, part, blocks, progress, target)
                 await self._storage.store.claim(part)

@@ -12,6 +12,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE
+from capsa.core.claims import ReleaseNote
 from capsa.core.control.targets import TargetAddress
 from capsa.core.ids import BlockId, Buffer, NodeId, block_id
 from capsa.core.targets.layout import FOLDER, Descriptor
@@ -35,6 +36,7 @@ _log = logging.getLogger(__name__)
 class _OpenStore(Struct):
     store: TargetStore
     running: asyncio.Task[None]
+    predecessors: Collection[NodeId] | None
     users: int = 0
     is_used: bool = True
     """Whether it was used since the last `close_idle`."""
@@ -60,6 +62,8 @@ class Site(Component):
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
         self.evicted = 0
         """The bytes that were moved to it since its last update, which reports them as its own."""
+        self.offered: dict[bytes, ReleaseNote] = {}
+        """The releases that the next collection writes if the target is full, by their digests."""
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
@@ -138,7 +142,9 @@ class Site(Component):
             one.users -= 1
             self._unused.set()
 
-    async def _open_store(self, prefix: str, predecessors: Collection[NodeId] | None) -> _OpenStore:
+    async def _open_store(
+        self, prefix: str, predecessors: Collection[NodeId] | None, doubted_at: int | None = None
+    ) -> _OpenStore:
         config, disk = self._config, self._disk_of(prefix)
         bucket = Subfolder(self._places.open(self.address, f"{FOLDER}/{self.id}"), prefix)
         bucket.location = self.id  # its index holds wherever it is mounted
@@ -154,13 +160,14 @@ class Site(Component):
             clock=self._clock,
             entropy=self._entropy,
             segment_size=min(SEGMENT_SIZE, config.segment_size),
+            doubted_at=doubted_at,
         )
         try:
             await store.open()
         except BaseException:
             await store.close()
             raise
-        one = self._open[prefix] = _OpenStore(store, self._spawn(self._serve(store)))
+        one = self._open[prefix] = _OpenStore(store, self._spawn(self._serve(store)), predecessors)
         try:
             await store.compare()
         except BaseException:
@@ -204,6 +211,16 @@ class Site(Component):
                     await self._close(prefix)
                 await self._on_disk(remove_local_files, self._disk_of(prefix))
             self._prefixes = None
+
+    async def drop_unwritten(self) -> None:
+        """Give up what did not fit on a full target: it waits in the spool, and would be first even if removed."""
+        async with self._opening:
+            for prefix, one in list(self._open.items()):
+                if not one.store.is_read_only:
+                    doubted_at = (await one.store.stats()).recovered
+                    await self._close(prefix)
+                    await self._on_disk(remove_local_files, self._disk_of(prefix))
+                    await self._open_store(prefix, one.predecessors, doubted_at)
 
     def _disk_of(self, prefix: str) -> DiskFolder:
         return DiskFolder(self._storage.disk, f"{self._folder}/{prefix}")

@@ -6,33 +6,37 @@ A release reaches the target only once it has all that replaces the released dat
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.batches import batched
-from capsa.core.bucket.objects import short_id
+from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.core.control.targets import DeviceMark
+from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
-from capsa.core.targets.deletion import binning_time
+from capsa.core.targets.deletion import binning_time, reserve_size
 from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError
 from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
+from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import TargetRecovery, live_blocks, marks_of
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
 from capsa.stores.targets.contents import list_states, read_state
+from capsa.stores.targets.reserve import fill_reserve
 from capsa.stores.targets.store import TargetStore
 
 UPKEEP_SECONDS: Final = 20 * 3600
@@ -60,6 +64,8 @@ class _Copy(Struct):
     whole: set[bytes] = set()
     incomplete: set[bytes] = set()
     releases: set[bytes] = set()
+    still_listed: Set[ClaimId] = frozenset()
+    """As `TargetUpdater.still_listed`: these claims count as not released."""
 
 
 class TargetUpdater(Component):
@@ -89,6 +95,20 @@ class TargetUpdater(Component):
         own = self._members.chain.own
         devices = {self._config.node, own.device, *own.ended, *self._members.revoked()}
         return [head for head in self._members.own_heads() if head.device in devices]
+
+    async def still_listed(self) -> set[ClaimId]:
+        """Return the claims that another computer has released, while this computer's own catalog still lists them."""
+        values = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
+        starts = ((value, start) for value in values.values() for start in range(0, len(value), CLAIM_ID_SIZE))
+        return {ClaimId(value[start : start + CLAIM_ID_SIZE]) for value, start in starts}
+
+    async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
+        """Let targets get the releases of other computers, unless one of these has a newer head than those `marks`."""
+        noted = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
+        own, copied = {head.device for head in self.heads()}, {mark.device: mark.sequence for mark in marks}
+        others = (head for head in self._members.own_heads() if head.device not in own)
+        if noted and all(head.sequence <= copied.get(head.device, 0) for head in others):
+            await self._on_disk(self._state.change_values, {}, [REMOVED_ELSEWHERE + name for name in noted])
 
     def own_prefixes(self) -> set[str]:
         """Return the prefixes of this computer and those that it replaces."""
@@ -125,12 +145,16 @@ class TargetUpdater(Component):
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
             await self._take_in_others(site, prefix)
+            await self._fill_reserve(site, store, prefix, is_first=not states)
             if check:
                 await self.scrub(store, 0, None)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             releases = await self._find_releases(store) if upkeep else []
+            copy.still_listed = await self.still_listed()
+            releases = self._without(releases, copy.still_listed)
             await self._repair(site, store, progress)
-            await self._settle_parts(store, newest, copy, progress)  # first: the heads may need what is released later
+            # Before the heads are read: they may need what is released later.
+            await self._settle_parts(site, store, newest, copy, progress)
             heads = await self._copy_all(site, store, copy, progress)
             await self._check_catalog(store, heads)
             await store.flush()
@@ -146,10 +170,20 @@ class TargetUpdater(Component):
                 await done(lacks=(), excused=())
                 await self._release(store, [*state.releases, *releases], states)
                 await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
+                await self._fill_reserve(site, store, prefix)
                 progress.is_finished = True
             elif progress.lacking == progress.elsewhere and record.excuses(copy.incomplete, marks_of(heads)):
                 await done(excused=state.incomplete, upkeep=now)
                 progress.lacking = set()  # only the earlier snapshots that it is known to lack
+
+    async def _fill_reserve(self, site: Site, store: TargetStore, prefix: str, *, is_first: bool = False) -> None:
+        size = max(await store.size(), await self._segments.size_of(self._config.owner) if is_first else 0)
+        await fill_reserve(site.requests, prefix, reserve_size(size, min(SEGMENT_SIZE, self._config.segment_size)))
+
+    def _without(self, releases: Sequence[bytes], claims: Set[ClaimId]) -> list[bytes]:
+        """Return the signed releases that end none of some claims."""
+        network = self._config.network
+        return [one for one in releases if not claims or claims.isdisjoint(ReleaseNote.parse(one, network).claims)]
 
     async def _take_in_others(self, site: Site, used: str) -> None:
         """Take in the other prefixes of this computer and those that it replaces, so that theirs is copied, too."""
@@ -175,7 +209,7 @@ class TargetUpdater(Component):
         return copy
 
     async def _settle_parts(
-        self, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
+        self, site: Site, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
     ) -> None:
         """Decide on the parts that the home's store does not list. It may have released them, or lost them."""
         owner, earlier = self._config.owner, set(last.parts if last else ())
@@ -184,10 +218,15 @@ class TargetUpdater(Component):
             with suppress(IntegrityError, NotFoundError):
                 part = self._storage.parse_part(await store.part(digest))
                 released = await self._segments.released(owner, [item.claim for item in part.items])
+                released -= copy.still_listed
                 if len(released) == len(part.items):
                     copy.whole.discard(digest)
+                elif last and digest in last.incomplete:
+                    blocks = {block: item.claim for block, _, item in part.blocks if item.claim not in released}
+                    is_whole = await self.copy_part(site, store, part, blocks, progress)
+                    (copy.whole if is_whole else copy.incomplete).add(digest)
                 else:
-                    (copy.incomplete if last and digest in last.incomplete else copy.whole).add(digest)
+                    copy.whole.add(digest)
         if lost := set(await self._storage.store.lost_parts()) - copy.whole:
             progress.lacking.update(
                 map(BlockId, lost.intersection(await self._on_disk(self._state.copies.known_parts)))
@@ -215,7 +254,7 @@ class TargetUpdater(Component):
             new = [one for one in parts if one not in tried and self._foreign.get(one) != self._members.changes]
             is_last = len(new) <= _HELD_PARTS_MAX and heads == self.heads()
             for digests in batched(new, _HELD_PARTS_MAX if is_last else 1):
-                due = [one for digest in digests if (one := await self._read_part(digest))]
+                due = [one for digest in digests if (one := await self._read_part(digest, copy.still_listed))]
                 is_last &= heads == self.heads()
                 for one in due:
                     is_whole = await self.copy_part(site, store, one.part, one.blocks, progress)
@@ -226,7 +265,7 @@ class TargetUpdater(Component):
                 return heads
         raise BusyError("Your files changed faster than they could be copied.", "Try again when less is stored.")
 
-    async def _read_part(self, digest: bytes) -> _Due | None:
+    async def _read_part(self, digest: bytes, still_listed: Set[ClaimId]) -> _Due | None:
         if (part := await self._storage.readable_part(digest)) is None:
             return None
         if not self._members.is_own(part):
@@ -236,8 +275,10 @@ class TargetUpdater(Component):
             await live_blocks(self._segments, part, self._clock.now()),
             await self._segments.released_in(digest),
         )
+        blocks |= {block: item.claim for item in part.items if item.claim in still_listed for block in item.ids}
         is_partial = len(blocks) < len(part.sizes)
-        return _Due(part, blocks, await self._segments.releases(part.owner, released, LIST_MAX) if is_partial else ())
+        releases = await self._segments.releases(part.owner, released, LIST_MAX) if is_partial else ()
+        return _Due(part, blocks, self._without(releases, still_listed))
 
     async def copy_part(
         self, site: Site, store: TargetStore, part: ClaimPart, blocks: Mapping[BlockId, ClaimId], progress: Progress
@@ -314,6 +355,14 @@ class TargetUpdater(Component):
         await store.hold()
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
         await site.requests.put(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
+
+    async def unlist_spent_parts(self, site: Site, store: TargetStore, last: StateName) -> None:
+        """Write the `last` state again without the parts that compaction may drop: a recovery would miss them."""
+        state = await read_state(site.requests, last, self._registry.key)
+        if state and (spent := set(await store.spent_parts(state.parts))):
+            state = replace(state, parts=tuple(one for one in state.parts if one not in spent))
+            await self._write_state(site, store, state, name := replace(last, number=last.number + 1))
+            await self._registry.change(site.id, state=str(name), state_digest=state.digest)
 
     # --- upkeep
 

@@ -163,6 +163,16 @@ async def read_state(requests: Requests, name: StateName, key: bytes) -> TargetS
     return None
 
 
+async def read_complete_state(
+    requests: Requests, names: Sequence[StateName], key: bytes
+) -> tuple[StateName, TargetState] | None:
+    """Return the last of some states that can be read, and for which the target got all blocks."""
+    for name in reversed(names):
+        if (state := await read_state(requests, name, key)) and not state.incomplete:
+            return name, state
+    return None
+
+
 async def read_newest_state(
     requests: Requests, names: Sequence[StateName], key: bytes
 ) -> tuple[StateName, TargetState] | None:

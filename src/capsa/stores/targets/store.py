@@ -6,7 +6,7 @@ and `flush` before it counts on what it wrote. Index, table and spool are in a f
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -22,8 +22,9 @@ from capsa.stores.bucket.spool import SPOOL
 from capsa.stores.bucket.store import BucketStore
 from capsa.stores.bucket.table import TABLE_NAME
 from capsa.stores.disk import Disk, DiskFile, FileStatus, file_status
+from capsa.stores.index import Index
 from capsa.stores.reader import INDEX_NAME
-from capsa.stores.recovery.startup import remove_index
+from capsa.stores.recovery.startup import open_store, remove_index
 from capsa.stores.reserve import Reserve
 from capsa.stores.segments import SegmentStore
 
@@ -81,7 +82,11 @@ def remove_local_files(disk: Disk) -> None:
 
 
 class TargetStore(BucketStore):
-    """Without `predecessors`, it only reads, and so may be the store of any computer."""
+    """Without `predecessors`, it only reads, and so may be the store of any computer.
+
+    An index that is rebuilt begins the bin's period again (`capsa.stores.tables.doubts`). If the last index was sound,
+    `doubted_at` is its `StoreStats.recovered`, and the period goes on as it did there.
+    """
 
     def __init__(
         self,
@@ -95,6 +100,7 @@ class TargetStore(BucketStore):
         clock: Clock,
         entropy: Entropy,
         segment_size: int = SEGMENT_SIZE,
+        doubted_at: int | None = None,
     ) -> None:
         async def find_predecessors() -> Collection[NodeId]:
             return predecessors or ()
@@ -115,6 +121,7 @@ class TargetStore(BucketStore):
             settle_s=0.0,  # a second process of this home is found out by the states, before anything is deleted
         )
         self.reserve = Reserve(disk, f"{FOLDER}/reserve", _RESERVE_SIZE)
+        self._doubted_at = doubted_at
 
     @property
     def is_read_only(self) -> bool:
@@ -122,6 +129,10 @@ class TargetStore(BucketStore):
 
     async def _is_ours(self, node: str) -> bool:
         return self._read_only or await super()._is_ours(node)
+
+    def _open_store(self, index_name: str) -> Index:
+        now = int(self._clock.now()) if self._doubted_at is None else self._doubted_at
+        return open_store(self._disk, index_name, self._segments, self._log, self._segment_size, now=now)
 
     async def open(self) -> None:
         await super().open()
@@ -140,6 +151,10 @@ class TargetStore(BucketStore):
 
     async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
         return await SegmentStore._confirmed(self, find)
+
+    async def spent_parts(self, digests: Sequence[bytes]) -> list[bytes]:
+        """Return those of some claim parts that compaction may drop: they keep nothing, and have no block here."""
+        return await self._read(self._reading.index.spent_parts, digests, 0)
 
     async def flush(self) -> None:
         """Wait until the target has all that was written; raises `BucketError` or `NoSpaceError`."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 import shutil
 import time
 
@@ -159,7 +160,7 @@ def test_a_second_disk_is_filled_from_the_folder_and_the_snapshots_that_it_lacks
     plug_in()
     ann("target", "sync")
     assert [one["lacks"] for one in ann("target", "list").documents] == [[], []]
-    for disk, snapshot in ((alone, "latest"), (second, old), (ann.usb, "latest")):
+    for disk, snapshot in ((alone, "latest"), (alone, old), (second, old), (ann.usb, "latest")):
         ann.recover(disk)
         shutil.rmtree(out := ann.folder / "out", ignore_errors=True)
         ann("restore", "docs", "--at", snapshot, "-o", out)
@@ -408,7 +409,70 @@ def test_a_second_recovery_adds_what_the_first_disk_lacks(ann):
     plug_in = ann.unplug(ann.usb)
     (ann.docs / "old").unlink()
     ann.backup("--to", second := ann.disk("second"), "--local-copy", "no")
-    assert "If you have another target" in ann.recover(second).stderr
+    assert "If you have another target" in ann.recover(second, code=Exit.INTEGRITY).stderr
     plug_in()
     ann("recover", "--from", ann.usb, "--phrase-file", ann.folder / "words", "--no-passphrase")
     assert ann.restored("--at", first) == then
+
+
+@pytest.mark.full
+def test_an_incomplete_update_is_named_and_the_last_complete_one_is_restored(ann, days, monkeypatch):
+    monkeypatch.setattr("capsa.node.targets.eviction._ROOM_MIN", 2**62)  # content does not wait for the absent disk
+    ann.backup("--to", ann.usb, "--local-copy", "no")
+    good, plug_in = read(ann.docs), ann.unplug(ann.usb)
+    days(1)
+    write(ann.docs, {"sub/film": film("cut again")})
+    other = ann.disk("other")
+    ann.backup("--to", other, "--local-copy", "no", "--keep-last", "1")
+    last = ann("snapshots").last["id"]
+    ann.unplug(other)
+    plug_in()
+    for number in range(3):
+        days(40)
+        write(ann.folder, {"extra": str(number)})
+        run(ann.home, "put", str(ann.folder / "extra"), "--as", f"extra {number}")
+        ann("target", "sync", code=1)
+    found = ann.recover(ann.usb, "--replaces", "Ann", "--quiet", code=Exit.INTEGRITY)
+    assert [found.last[name] for name in ("complete", "missing", "damaged_snapshots")] == [
+        False,
+        ["docs/sub/film"],
+        [last],
+    ]
+    assert "1 file is missing: docs/sub/film" in found.stderr
+    [when] = re.findall(r"capsa bin restore --at (\S+)'", found.stderr)
+    ann("bin", "restore", "--at", when, code=4)
+    assert ann.restored("--at", when) == good
+
+
+@pytest.mark.full
+def test_a_recovery_from_a_disk_that_has_lost_an_object_is_no_success(ann):
+    ann.backup("--to", ann.usb)
+    write(ann.docs, {"new": film("new"), "newer": film("newer")})
+    before = objects_of(ann.usb)
+    ann.backup()
+    before[0].unlink()
+    assert not ann.recover(ann.usb, code=Exit.INTEGRITY).last["complete"]
+
+
+@pytest.mark.full
+def test_forgetting_snapshots_frees_a_full_disk(ann, days, monkeypatch):
+    (ann.docs / "large").write_bytes(random.Random(0).randbytes(9_000_000))
+    ann.backup("--to", ann.usb)
+    capacity, write_file = sum(map(len, files_of(ann.usb).values())), DirectoryBucket.put
+
+    async def put_if_it_fits(self, name, parts):
+        if sum(map(len, [*files_of(ann.usb).values(), *parts])) > capacity:
+            raise NoSpaceError("The target is full.")
+        return await write_file(self, name, parts)
+
+    monkeypatch.setattr(DirectoryBucket, "put", put_if_it_fits)
+    (ann.docs / "large").unlink()
+    write(ann.docs, {"new": film("new"), "note": "second"})
+    assert "is full" in ann.backup("--keep-last", "1", "--meant", code=4).stderr
+    for passed in (29, 2):
+        days(passed)
+        ann("target", "sync", code=1)
+    days(1)
+    assert ann("target", "sync").last["update"]["freed"] > 5_000_000
+    ann.recover(ann.usb)
+    assert ann.restored() == read(ann.docs)

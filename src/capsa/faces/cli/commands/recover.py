@@ -24,12 +24,14 @@ from capsa.api.snapshots.listing import find_backed_up
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
+from capsa.core.snapshots.selector import ID_SHOWN as SNAPSHOT_ID_SHOWN
 from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.commands.resume import backup_lines
+from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
@@ -105,7 +107,7 @@ def add_options(parser: ArgumentParser) -> None:
     add_keys(parser, making=True)
 
 
-def main(options: Namespace, screen: Screen) -> None:
+def main(options: Namespace, screen: Screen) -> Exit:
     """Make a home for an owner who has others; a repeat in the same folder asks all members again."""
     root = home_root(options)
     if (
@@ -114,7 +116,7 @@ def main(options: Namespace, screen: Screen) -> None:
         and Home.exists(root)
     ):
         run(_replace_at_home(options, screen))
-        return
+        return Exit.DONE
     source = None
     if options.source is None:
         entropy, card = _given(options, screen)
@@ -124,7 +126,7 @@ def main(options: Namespace, screen: Screen) -> None:
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
     recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
-    run(_recover(recovery, options.replaces, screen, names_folders=source is not None))
+    return run(_recover(recovery, options.replaces, screen, names_folders=source is not None))
 
 
 async def _recover(
@@ -133,14 +135,14 @@ async def _recover(
     screen: Screen,
     *,
     names_folders: bool,
-) -> None:
+) -> Exit:
     async with recovery as (connection, home):
         show_ids(home, screen)
         screen.result(f"files    {home.files}")
         if home.others or home.answered:
             screen.result(f"answered {home.answered} of {home.others} other members")
         for warning in home.warnings:
-            screen.note(warning)
+            (screen.note if home.complete else screen.warn)(warning)
         replaced, backups = None, Backups()
         try:
             name = await _ask_which(connection, screen) if replaces is None else replaces
@@ -148,12 +150,18 @@ async def _recover(
             backups = await _name_backups(connection, screen)
         finally:  # the home is recovered all the same
             found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
-            screen.document({**ids_of(home), **found, "replaced": replaced, "backups": backups})
+            damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
+            lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}
+            screen.document({**ids_of(home), **found, **lacks, "replaced": replaced, "backups": backups})
         if names_folders:
             resumable = {one.key for one in backups.folders if one.state in ("paused", "here")}
             for key in sorted(await find_backed_up(connection) - resumable):
                 screen.say(safe_line(f"To restore {key}: capsa restore {quote(key)} -o restored"))
+    if not home.complete:
+        screen.warn("The recovery is incomplete. 'capsa verify' names what is missing; you can restore the rest.")
+        return Exit.INTEGRITY
     screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
+    return Exit.DONE
 
 
 async def _replace_at_home(options: Namespace, screen: Screen) -> None:

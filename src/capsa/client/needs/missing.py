@@ -1,0 +1,69 @@
+"""Find the files and snapshots that cannot be restored now, because a block is neither here nor within reach."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.forecast import prove_remains
+from capsa.client.files.blocks import unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.client.needs.walk import NeededData
+from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.status import Holders
+from capsa.core.messages import LIST_MAX
+
+_NAMED_MAX: Final = 1000
+
+
+class Missing(Struct):
+    """What cannot be restored."""
+
+    files: int = 0
+    """How many files of the catalog lack their current version or an earlier one."""
+    paths: list[str] = []
+    """The first thousand of these."""
+    snapshots: list[str] = []
+    """The ids of the snapshots that cannot be restored completely."""
+    is_catalog_whole: bool = False
+
+    @property
+    def is_nothing(self) -> bool:
+        return self.is_catalog_whole and not (self.files or self.snapshots)
+
+
+async def find_missing(link: HomeLink, contents: CurrentContents) -> Missing:
+    """Look for all blocks of the catalog's versions and of all snapshots. No file's content is read."""
+    missing, damaged, last_key = Missing(), 0, None
+    is_readable: dict[int, bool] = {}  # by the hash of a cap: most versions are in the catalog and in snapshots
+    with unless_unreadable():
+        needed = await NeededData.open(link, contents)
+        async for batch in abatched(needed.versions(), LIST_MAX):
+            new = {hash(version.cap): version for version, _ in batch if hash(version.cap) not in is_readable}
+            lost = {hash(one.cap) for one in await _find_unreadable(link, contents, list(new.values()))}
+            is_readable |= {mark: mark not in lost for mark in new}
+            for version, need in batch:
+                if not is_readable[hash(version.cap)]:
+                    damaged |= need.snapshots
+                    if need.view is not None and version.key != last_key:
+                        last_key, missing.files = version.key, missing.files + 1
+                        missing.paths += [full_key(version)] * (missing.files <= _NAMED_MAX)
+        missing.snapshots = [one.id for one in needed.select(damaged | needed.pages.unreadable)]
+        missing.is_catalog_whole = not contents.gaps
+    return missing
+
+
+async def _find_unreadable(
+    link: HomeLink, contents: CurrentContents, versions: Sequence[VersionEntry]
+) -> Sequence[VersionEntry]:
+    """Ask the members only about the versions that this computer and its targets lack."""
+    for question in (partial(Holders, here_only=True), partial(Holders, here_only=False)):
+        proofs = await prove_remains(link, versions, home=contents.owner.device, question=question)
+        versions = [version for version, proof in zip(versions, proofs, strict=True) if not proof.readable]
+    return versions

@@ -1,0 +1,40 @@
+"""Find the removals of the owner's other computers that concern this computer's catalog.
+
+A target gets only the catalog of the computer that writes to it. Without these removals, that catalog would list files
+whose claims are released. They are copied as they are, so the union of all catalogs does not change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
+from capsa.core.catalog.entry_copy import can_be_taken
+from capsa.core.catalog.notes import is_note
+from capsa.core.catalog.pages import PageRef, Steps
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+
+
+def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None]) -> Steps[list[RemovalEntry]]:
+    """Return the removals in the `others` trees that end entries which the `own` trees alone would still list."""
+    ours, theirs = UnionCursor(own, KeyRange()), UnionCursor(others, KeyRange())
+    found = list[RemovalEntry]()
+    here = yield from ours.next_entries()
+    while here is not None and (there := (yield from theirs.next_entries())) is not None:
+        key, entries = there
+        removals = [one for one in entries if isinstance(one, RemovalEntry) and not is_note(one)]
+        if removals and here[0] < key:
+            ours.skip_to(key)
+            here = yield from ours.next_entries()
+        if removals and here is not None and here[0] == key:
+            listed, remaining = _listed(key, here[1]), _listed(key, [*here[1], *removals])
+            # Without the entry that replaced a version, its removal may seem to end more than it does.
+            if listed - remaining and (listed - remaining).isdisjoint(_listed(key, [*here[1], *entries])):
+                found += filter(can_be_taken, dict.fromkeys(removals))
+    return found
+
+
+def _listed(key: str, entries: Sequence[StoredEntry]) -> set[Dot]:
+    view = KeyView.of(key, entries)
+    return {one.dot for one in (*view.versions, *view.metadata, *view.snapshots)}
