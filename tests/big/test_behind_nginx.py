@@ -15,6 +15,7 @@ from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from tests.big.network import wait_for
 from tests.homes import stop_all
 from tests.net.certificates import make_certificate
+from tests.walks.pages import example
 
 pytestmark = pytest.mark.big
 SIZE = 32 * 1024 * 1024
@@ -35,32 +36,28 @@ http {{
         listen 127.0.0.1:8443 ssl http2;
         ssl_certificate {certificate};
         ssl_certificate_key {certificate};
-        location = /capsa {{
-            proxy_pass http://127.0.0.1:8080;
-            {settings}
-        }}
-        location /capsa.v1.Node/ {{
-            grpc_pass grpc://127.0.0.1:8080;
-            client_max_body_size 0;
-        }}
+        {location}
     }}
 }}
 """
+PLAIN_HTTP = "location = /capsa {{ proxy_pass http://127.0.0.1:8080; {} }}"
 ROADS = {
-    "ws": "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;",
-    "grpc": "",
-    "http": "",
-    "http, nothing kept back": "proxy_http_version 1.1; proxy_buffering off; proxy_request_buffering off;",
-    "http, everything kept back": "proxy_ignore_headers X-Accel-Buffering;",
+    "ws": example("nginx for WebSockets"),
+    "grpc": example("nginx for gRPC"),
+    "http": PLAIN_HTTP.format(""),
+    "http, nothing kept back": PLAIN_HTTP.format(
+        "proxy_http_version 1.1; proxy_buffering off; proxy_request_buffering off;"
+    ),
+    "http, everything kept back": PLAIN_HTTP.format("proxy_ignore_headers X-Accel-Buffering;"),
 }
-"""What a site says about the node's path, by the scheme there."""
+"""The site's `location` block for the node, by the scheme there."""
 
 
 @contextmanager
-def web_site(folder: Path, certificate: str, settings: str) -> Iterator[None]:
+def web_site(folder: Path, certificate: str, location: str) -> Iterator[None]:
     """An nginx of our own, in the foreground, with all its files in a folder."""
     folder.mkdir()
-    (folder / "nginx.conf").write_text(SITE.format(certificate=certificate, settings=settings))
+    (folder / "nginx.conf").write_text(SITE.format(certificate=certificate, location=location))
     program = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
     assert program, "install nginx-light"
     site = subprocess.Popen([program, "-p", str(folder), "-c", "nginx.conf"])
@@ -88,6 +85,9 @@ def test_files_come_back_through_a_web_site(room: Path, road: str) -> None:
                 "--advertise",
                 f"{scheme}s://127.0.0.1:8443{path}",
             )
+            if scheme == "ws":
+                in_the_guide = example("a node behind nginx").replace("www.example.net", "127.0.0.1:8443")
+                assert in_the_guide.split() == ["capsa", "up", *behind]
             nodes.append(NodeProcess.started(ann, *behind))
             invite = run_well(ann, "invite").last["invite"]
             run_well(ben, "join", "--name", "ben", "--no-passphrase", stdin=invite.encode())

@@ -155,6 +155,11 @@ class House:
         self._daemon.callback(reader.join)
         self._daemon.callback(process.kill)
 
+    def forward(self, port, computer):
+        """Forward a port to the address of a computer, as its owner does in the router's settings."""
+        self._router.do(f"nft add rule inet filter prerouting iifname wan tcp dport {port} dnat ip to {computer}")
+        self._router.do(f"nft insert rule inet filter forward ip daddr {computer} tcp dport {port} accept")
+
     def forwarded(self):
         """The router's mappings of IPv4, as (outer port, "computer:port")."""
         rules = self._router.do("nft list chain inet filter prerouting_miniupnpd")

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.node.network import noise
+from tests.walks.households import with_values
 from tests.walks.lan import lan
 from tests.walks.pages import Line, walk
 from tests.walks.walking import walking
@@ -63,21 +64,20 @@ def test_two_nodes_behind_two_routers_keep_each_others_files(tmp_path: Path) -> 
     """With nothing but a member whom both can dial, and who keeps none of the copies."""
     files = {"cleo": ("film", FILM), "eve": ("song", SONG)}
     with lan(tmp_path) as street:
-        machines = {"ann": street.machine("ann", {})}
+        machines = {"server": street.machine("server", {})}
         machines |= {name: street.machine_behind_router(name, {}) for name in files}
         with walking(machines) as walker:
             walker.set_up(*machines)
-            walker.type("ann", Line("capsa init --name Ann --copies 1 --no-passphrase", ""))
-            walker.type("ann", Line("capsa up --capacity 0", ""))
+            walker.walk(walk("relay"))
             for name in files:
-                walker.type("ann", Line(f"capsa invite > {name}.txt", ""))
-                walker.carry(f"{name}.txt", "ann", name)
+                walker.type("server", Line(f"capsa invite > {name}.txt", ""))
+                walker.carry(f"{name}.txt", "server", name)
                 join = f"capsa join --name {name.capitalize()} --no-passphrase --invite-file {name}.txt"
                 walker.type(name, Line(join, ""))
             walker.type("cleo", Line("capsa up", ""))
             walker.type("eve", Line("capsa up --listen none", ""))
-            walker.type("cleo", Line("capsa peers", "until Ann and Eve are alive"))
-            walker.type("eve", Line("capsa peers", "until Ann and Cleo are alive"))
+            walker.type("cleo", Line("capsa peers", "until Server and Eve are alive"))
+            walker.type("eve", Line("capsa peers", "until Server and Cleo are alive"))
             for name, (file, content) in files.items():
                 (machines[name].folder / file).write_bytes(content)
                 walker.type(name, Line(f"capsa put {file}", ""))
@@ -89,7 +89,7 @@ def test_two_nodes_behind_two_routers_keep_each_others_files(tmp_path: Path) -> 
                 walker.type(other, Line(f"capsa get --cap-file {file}.txt -o {file}", ""))
                 assert (machines[other].folder / file).read_bytes() == content
                 walker.type(name, Line("capsa up", ""))
-                walker.type(name, Line("capsa peers", f"until Ann and {other.capitalize()} are alive"))
+                walker.type(name, Line("capsa peers", f"until Server and {other.capitalize()} are alive"))
 
 
 @pytest.mark.big
@@ -110,7 +110,7 @@ def test_a_network_begun_behind_a_router_gets_a_computer_that_accepts_connection
                 walker.type(name, Line(start, ""))
                 if name == "cleo":
                     walker.interrupt("ann")
-                    walker.type("ann", Line("capsa up --peer tcp://192.168.1.2:4747", ""))
+                    walker.walk(with_values(walk("later relay"), {"server.example.net": "192.168.1.2"}))
                     walker.type("ann", Line("capsa peers", "until Cleo is alive"))
             walker.type("eve", Line("capsa peers", "until Ann and Cleo are alive"))
             (machines["ann"].folder / "film").write_bytes(FILM)

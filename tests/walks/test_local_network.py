@@ -9,13 +9,14 @@ import platform
 import re
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from tests.walks.lan import lan
 from tests.walks.machines import Terminal
-from tests.walks.pages import Line
+from tests.walks.pages import Line, walk
 from tests.walks.walking import Walker, walking
 
 NODES = ("eve", "ann", "ben")
@@ -80,8 +81,8 @@ def test_members_whose_addresses_changed_find_each_other(street: Walker) -> None
     listener.expect("listens")
     move(street, "ann", "192.168.1.102")
     move(street, "ben", "192.168.1.103")
-    for name in NODES:
-        street.type(name, Line("capsa up --lan on", ""))
+    [start] = walk("local network")
+    street.walk([replace(start, on=name) for name in NODES])
     street.type("ann", Line("capsa peers", "until Ben is alive"))
     street.type("ben", Line("capsa peers", "until Ann is alive"))
     listener.close()

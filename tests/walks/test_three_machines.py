@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import filecmp
-import json
-import os
 import re
 import shutil
 import stat
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,12 +15,12 @@ from tests.node.network import noise
 from tests.walks.lan import Lan, lan
 from tests.walks.machines import Machine
 from tests.walks.pages import walk
-from tests.walks.walking import Walker, by_night, walking
+from tests.walks.walking import Walker, walking
 
 TUTORIAL = walk("three machines")
 SEA, FILM = noise(2_500_000), noise(9_000_000)
 PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
-ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 4, "ls": 1, "get": 1, "resume": 1}
+ASKED = {"init": 2, "unlock": 1, "join": 2, "recover": 1, "get": 1}
 """Which commands of the walk ask a person, and how often at most; no other does."""
 
 
@@ -84,60 +81,22 @@ def test_three_people_keep_each_others_files_and_one_loses_her_laptop(tmp_path: 
     with walking(machines) as walker:
         walker.set_up(*machines)
         walker.walk(TUTORIAL[:lost])
-        walker.walk(walk("every day"))
-        check_every_day(machines["ann"].folder, machines["ben"].folder, walker)
+        assert (machines["ann"].folder / "again.jpg").read_bytes() == SEA
 
         kept = lose_the_laptop(walker, tmp_path)
         words = {
             "24 recovery words: ": the_phrase(walker),
             "Enter for none: ": "",
         }
-        new = {
-            name: street.machine(name, answers("ann") | words) for name in ("new laptop", "spare laptop", "old desktop")
-        }
-        machines |= new
-        walker.set_up(*new)
+        machines["new laptop"] = street.machine("new laptop", answers("ann") | words)
+        walker.set_up("new laptop")
         walker.walk(TUTORIAL[lost:])
         assert same_tree(kept / "photos", machines["new laptop"].folder / "photos")
-        walker.walk(walk("recover"))
-        check_two_devices(walker)
 
         asked = {line.command.split()[1]: typed.asked for _, line, typed in walker.typed if typed.asked}
         assert asked == ASKED
         for name in ("new laptop", "ben", "cleo"):
             assert [ended.code for ended in walker.interrupt(name)] == [0]
-
-
-def check_every_day(ann: Path, ben: Path, walker: Walker) -> None:
-    """What Ann and Ben typed did what the page says."""
-    assert (ann / "again.jpg").read_bytes() == (ann / "old.jpg").read_bytes() == SEA
-    assert (ben / "film.mkv").read_bytes() == FILM
-    listed = walker.run("ann", "capsa ls --passphrase-file .capsa-passphrase").shown
-    assert "letters/to ben.txt" in listed
-    assert "draft.tmp" not in listed
-    check_the_night(ann, walker)
-
-
-def check_the_night(ann: Path, walker: Walker) -> None:
-    """The script says nothing while all is well, and names what is not."""
-    assert (ann / "said.txt").read_text() == ""
-    night = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
-    assert {line["snapshot"]["prefix"] for line in night if "snapshot" in line} == {"letters", "photos"}
-    too_deep = "/".join(["letters", *["so far " * 36] * 17])  # longer than any path that the system opens
-    subprocess.run(["mkdir", "-p", too_deep], cwd=ann, check=True)
-    (ann / "letters" / "new").touch()
-    assert walker.run("ann", by_night("nightly.sh")).code == 1
-    [told] = (ann / "said.txt").read_text().splitlines()
-    assert "cannot be read: File name too long" in told
-    lines = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
-    [failed] = [line["key"] for line in lines if "error" in line]
-    above = too_deep.split("/")
-    while len(str(ann.joinpath(*above[:-1]))) >= os.pathconf(ann, "PC_PATH_MAX"):
-        above.pop()
-    assert failed == "/".join(above)
-    deep_folders = len(above) - 5  # all below the third level, but for the failed one; they count as files
-    assert [line["snapshot"]["partial"] for line in lines if "snapshot" in line] == [True, False]
-    assert [line["backup"]["new"] for line in lines if "backup" in line] == [1 + deep_folders, 0]
 
 
 def lose_the_laptop(walker: Walker, folder: Path) -> Path:
@@ -150,16 +109,6 @@ def lose_the_laptop(walker: Walker, folder: Path) -> Path:
     ann.rename(kept)
     shutil.rmtree(kept / ".local")
     return kept
-
-
-def check_two_devices(walker: Walker) -> None:
-    """What is put on one shows on the other."""
-    devices = ("new laptop", "old desktop")
-    for here, there in (devices, devices[::-1]):
-        key = f"poem of the {here}"
-        (walker.machines[here].folder / key).write_text("Exegi monumentum")
-        assert walker.run(here, f"capsa put '{key}'").code == 0
-        assert key in walker.run(there, "capsa ls").shown
 
 
 def the_phrase(walker: Walker) -> str:

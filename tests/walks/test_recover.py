@@ -1,0 +1,119 @@
+"""The guide to recovery, typed as it stands: after a lost computer, from a disk, and after ransomware."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.node.network import noise
+from tests.walks.households import YES, found_network, type_lines, with_values
+from tests.walks.lan import lan
+from tests.walks.machines import Machine
+from tests.walks.pages import walk
+from tests.walks.test_three_machines import answers, same_tree, the_phrase
+from tests.walks.walking import walking
+
+pytestmark = pytest.mark.big
+PRINT_KIT, DRILL, RECOVER, START, RESUME, FETCH_ALL, *WITHOUT_KIT, REVOKE = walk("recover")
+
+
+@pytest.fixture
+def street(tmp_path):
+    with lan(tmp_path) as street:
+        yield street
+
+
+@pytest.fixture
+def walker(street):
+    """Ann's computer has 30 documents."""
+    with walking({"ann": street.machine("ann", {})}) as walker:
+        documents = walker.machines["ann"].folder / "Documents"
+        documents.mkdir()
+        for number in range(30):
+            (documents / f"letter {number}.txt").write_text(f"Dear number {number},\n" * 2000)
+        yield walker
+
+
+def back_up_to_ben(walker, street):
+    walker.machines["ben"] = street.machine("ben", {})
+    found_network(walker, "ann", "ben")
+    type_lines(walker, "ann", "capsa backup ~/Documents --daily 03:00")
+    ann = walker.machines["ann"]
+    ann.answers = {"24 recovery words[^\n]*: ": the_phrase(walker)}
+    walker.walk([PRINT_KIT])
+    [card] = re.findall(r"capsa-card:[^<]+", re.sub("</?b>", "", (ann.folder / "kit.html").read_text()))
+    paper = walker.machines["paper"] = Machine(ann.folder.parent / "paper")
+    (paper.folder / "kit.txt").write_text(f"{the_phrase(walker)}\n{card}\n")
+
+
+def buy(walker, street, name, *, replaces):
+    """Add a new computer of Ann's; `replaces` is what she types when she is asked for the number of the lost one."""
+    asked = {"24 recovery words: ": the_phrase(walker), "Enter for none: ": replaces}
+    machine = walker.machines[name] = street.machine(name, answers("ann") | YES | asked)
+    (machine.folder / "passphrase").write_text(answers("ann")["New passphrase: "])
+    (machine.folder / "passphrase").chmod(0o600)
+    walker.set_up(name)
+    return machine.folder
+
+
+def start_unlocked(walker):
+    """Step 2. A test has no keychain, so the node reads the passphrase from a file."""
+    walker.walk([START])
+    type_lines(walker, "new laptop", "capsa unlock --unattended --passphrase-file ~/passphrase", "capsa unlock")
+
+
+def test_a_lost_computer_is_replaced_and_a_stolen_one_is_revoked(walker, street):
+    back_up_to_ben(walker, street)
+    walker.walk([DRILL])
+    walker.lose("ann")
+    laptop = buy(walker, street, "new laptop", replaces="1")
+    walker.walk([RECOVER])
+    start_unlocked(walker)
+    walker.walk([RESUME, FETCH_ALL])
+    for restored in (laptop / "Documents", laptop / "restored" / "Documents"):
+        assert same_tree(walker.machines["ann"].folder / "Documents", restored)
+    assert "03:00" in type_lines(walker, "new laptop", "capsa backup --list")
+
+    buy(walker, street, "desktop", replaces="")
+    walker.walk(WITHOUT_KIT)
+    for here, there in (("new laptop", "desktop"), ("desktop", "new laptop")):
+        type_lines(walker, here, f"echo 'Exegi monumentum' > 'poem of the {here}'", f"capsa put 'poem of the {here}'")
+        assert f"poem of the {here}" in type_lines(walker, there, "capsa ls")
+    walker.lose("new laptop")
+    walker.walk([REVOKE])
+    assert re.search("laptop .* revoked", type_lines(walker, "ben", "capsa members --all"))
+
+
+def test_a_disk_and_the_words_are_enough(walker, street, tmp_path):
+    (disk := tmp_path / "usb").mkdir()
+    walker.set_up("ann")
+    type_lines(walker, "ann", "capsa init --name Ann --copies 1 --no-passphrase", "capsa up")
+    type_lines(walker, "ann", f"capsa backup ~/Documents --daily 03:00 --to {disk}")
+    walker.lose("ann")
+    laptop = buy(walker, street, "new laptop", replaces="1")
+    walker.walk(with_values(walk("recover from a disk"), {"/media/usb": str(disk)}))
+    start_unlocked(walker)
+    walker.walk([RESUME])
+    assert same_tree(walker.machines["ann"].folder / "Documents", laptop / "Documents")
+
+
+def test_the_files_return_after_ransomware_forgot_all_snapshots(walker, street, tmp_path):
+    back_up_to_ben(walker, street)
+    documents = walker.machines["ann"].folder / "Documents"
+    intact = shutil.copytree(documents, tmp_path / "intact")
+    before = datetime.now(UTC).isoformat()
+    [snapshot] = re.findall(r"^[0-9a-f]{8}", type_lines(walker, "ann", "capsa snapshots"), re.MULTILINE)
+    for number, file in enumerate(documents.iterdir()):
+        file.write_bytes(noise(9000 + number))
+    type_lines(walker, "ann", "capsa backup ~/Documents", f"capsa forget {snapshot}", "capsa rm -r .")
+    walker.lose("ann")
+
+    laptop = buy(walker, street, "new laptop", replaces="1")
+    walker.walk([RECOVER])
+    start_unlocked(walker)
+    walker.walk(with_values(walk("ransomware"), {"2026-12-14 18:00": before}))
+    assert same_tree(intact, laptop / "Documents")
+    assert "03:00" in type_lines(walker, "new laptop", "capsa backup --list")
