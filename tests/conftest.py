@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import random
 import socket
 import subprocess
@@ -30,6 +31,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Settle how much is tried, and draw a seed where none was given: one for the workers of xdist, too."""
     leave_out(config.option.markexpr)
+    # No node of a test may pause because the computer that runs the tests is on a low battery or a metered connection.
+    os.environ.update(SYSFS_PATH="/nonexistent", DBUS_SYSTEM_BUS_ADDRESS="unix:path=/nonexistent")
     # The same examples in every run, so that a red test is red for everybody; and no deadline, since machines differ.
     settings.register_profile("capsa", deadline=None, derandomize=True, max_examples=some(100))
     settings.load_profile("capsa")

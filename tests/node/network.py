@@ -41,6 +41,7 @@ from capsa.net.transports.tcp import TcpTransport
 from capsa.net.transports.unix import UnixTransport
 from capsa.net.transports.ws import WebSocketTransport
 from capsa.node.app import Node, Ready
+from capsa.node.blocks.pause import MachineProbe
 from capsa.node.control.server import Shutdown
 from capsa.node.settings import NodeConfig, Timing
 from capsa.runtime import Clock
@@ -59,6 +60,7 @@ FAST = Timing(
     hedge=0.5,
     announce=0.2,
     confirm_returned=0.2,
+    probe=0.02,
 )
 LOOPBACK = ("tcp://127.0.0.1:0",)
 ROOMY = 10**10
@@ -255,6 +257,7 @@ class Network:
         tcp: Callable[[Transport], Transport] = lambda tcp: tcp,
         discovery: Discovery | None = None,
         link: RouterLink | None = None,
+        probe: MachineProbe | None = None,
         **changes: object,
     ) -> Ready:
         """Start a home's node; `disk` and `tcp` may wrap the real ones, `changes` are those of its settings."""
@@ -275,6 +278,7 @@ class Network:
             workers=workers,
             discovery=discovery,
             router=link,
+            probe=probe,
         )
         ready: asyncio.Future[Ready] = asyncio.get_running_loop().create_future()
         task = self._tasks.create_task(node.run(ready.set_result))

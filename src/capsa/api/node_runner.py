@@ -23,6 +23,7 @@ from capsa.api.home.node_factory import make_node
 from capsa.api.home.router import allowed_router, apply_option
 from capsa.api.home.running_node import NODE_BESIDE, attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
+from capsa.api.machine import system_probe
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.supervisor import Supervisor
 from capsa.api.web.endpoint import save_address
@@ -145,13 +146,13 @@ async def run_home(
     """
     home = Home.open(root)
     workers = ThreadWorkers()
-    supervisor = Supervisor(home, settings, workers, SystemClock())
-    beside = (*beside, supervisor.run, *_chores(root, settings, workers, supervisor.is_backing_up))
     try:
         with ExitStack() as held:
             await _lock(home, held, waiting, until_exit=until_exit)
             router = await workers.run(Lane.DISK, allowed_router, root) if settings.map_port else None
-            node = make_node(home, workers, settings, router=router)
+            node = make_node(home, workers, settings, router=router, probe=system_probe())
+            supervisor = Supervisor(home, settings, workers, SystemClock(), node.is_paused)
+            beside = (*beside, supervisor.run, *_chores(root, settings, workers, supervisor))
             async with logged_life(node.look, partial(notifications.show_event, root, settings)) as life:
                 again = await _run_until_asked(node, life.began(ready, settings.capacity), beside, asked)
                 life.asked(again=again)
@@ -160,15 +161,15 @@ async def run_home(
         workers.close()
 
 
-def _chores(root: Path, settings: HomeSettings, workers: Workers, backing_up: Callable[[], bool]) -> Iterator[Beside]:
+def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Supervisor) -> Iterator[Beside]:
     """Yield the periodic jobs that the settings ask for."""
     notify = partial(notifications.notify_if_wanted, root, settings)
     yield partial(chores.repeat, notifications.LOOK_S, notify, "no notification on the desktop", logging.WARNING)
-    reconcile = partial(chores.reconcile_unattended, root, SystemClock(), backing_up)
+    reconcile = partial(chores.reconcile_unattended, root, SystemClock(), supervisor.is_occupied)
     yield partial(chores.repeat, chores.RECONCILE_LOOK_S, reconcile, "claims are not reconciled now")
     if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
         share = (settings.repair_share or REPAIR_PERCENT) / 100
-        drill = partial(chores.drill_if_due, root, SystemClock(), size, share, backing_up)
+        drill = partial(chores.drill_if_due, root, SystemClock(), size, share, supervisor.is_occupied)
         yield partial(chores.repeat, chores.DRILL_LOOK_S, drill, "no drill now")
     if settings.on_problem:
         from capsa.api.health.alarms import Alarms

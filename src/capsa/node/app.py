@@ -24,6 +24,7 @@ from capsa.net.local import CommandServer
 from capsa.net.router.base import RouterLink
 from capsa.net.session import Handler, Session
 from capsa.net.throttle import RateLimit
+from capsa.node.blocks.pause import MachineProbe, Pause
 from capsa.node.context import NodeContext
 from capsa.node.control.server import CommandHandlers, Shutdown
 from capsa.node.copies.stack import ReplicationStack
@@ -65,10 +66,12 @@ class Node:
         upload: RateLimit | None = None,
         bucket: Bucket | None = None,
         places: Places | None = None,
+        probe: MachineProbe | None = None,
     ) -> None:
         """`upload` is the limit that the `transports` keep to, for the owner to change. A `bucket` has the store.
 
-        Targets are reached through `places`; without these, the node has none.
+        Targets are reached through `places`; without these, the node has none. Without a `probe`, it never pauses by
+        itself.
         """
         self._config = config
         self.open_storage = partial(
@@ -83,6 +86,8 @@ class Node:
         self._router = router
         self._upload = upload
         self._places = places
+        self._probe = probe
+        self._pause: Pause | None = None
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
         """Answers a command, once the node is ready."""
@@ -114,7 +119,8 @@ class Node:
             router=self._router,
         )
         await peers.open()
-        replication = ReplicationStack(context, peers)
+        replication = ReplicationStack(context, peers, self._probe)
+        self._pause = replication.pause
         await replication.open()
         maintenance = Maintenance(context, peers, replication)
         targets = None
@@ -150,6 +156,10 @@ class Node:
     async def look(self) -> Observation | None:
         """Return what this node sees, for its log; None before it has begun."""
         return None if self._observer is None else await self._observer.look()
+
+    def is_paused(self) -> bool:
+        """Whether the node has paused by itself, on a metered connection or a low battery."""
+        return self._pause is not None and self._pause.reason is not None
 
     async def wait_unused(self) -> None:
         """Wait until no program asks anything of this node."""

@@ -34,7 +34,7 @@ class Maintenance:
         self._peers = peers
         self.collector = Collector(context, peers, self.active_puts, self.former_members)
         wanted = replication.offloader.without_unneeded
-        self._repairer = repairer = BlockRepairer(context, replication.fetcher, wanted)
+        self._repairer = repairer = BlockRepairer(context, replication.fetcher, replication.pause, wanted)
         self.scrubber = Scrubber(context, found=repairer.wake)
         self.refiller = Refiller(context, peers, replication, self.limits)
 

@@ -97,6 +97,7 @@ class PeerHandlers(Component):
         self._admissions = peers.admissions
         self._duplicates = peers.duplicates
         self._sender = replication.sender
+        self._pause = replication.pause
         self._transfers = replication.transfers
         self._releases = replication.releases
         self._reputations = peers.reputations
@@ -182,6 +183,7 @@ class PeerHandlers(Component):
 
     async def _put(self, session: Session, message: Put, payload: memoryview) -> Answer:
         self._check_stores()
+        self._pause.check_accepts()
         owner, claim = self._owner_of(session), ClaimId(message.claim)
         self._rebalancer.check_welcome(owner)
         await self._former_members.check(claim)
@@ -268,6 +270,8 @@ class PeerHandlers(Component):
         if max(message.indexes, default=0) >= len(part.ids):
             raise ProtocolError("A claim names blocks that its part does not have.")
         asked = [part.ids[index] for index in message.indexes]
+        if self._pause.reason is not None and await self._store.missing(asked):
+            self._pause.check_accepts()  # here already, so that the blocks are not sent in vain
         try:
             await self._limits.check_claim(part, asked)
             await self._guests.claim(part)
@@ -283,6 +287,7 @@ class PeerHandlers(Component):
         return Claimed(receipt, missing), ()
 
     async def _release(self, session: Session, message: Release, payload: memoryview) -> Answer:
+        self._pause.check_accepts()  # it must not drop an old catalog while it refuses the new one
         note = ReleaseNote.parse(message.release, self._config.network)
         if not self._members.roster.is_member(note.owner):
             raise NotMemberError("The owner of this release is not a member of the network.")

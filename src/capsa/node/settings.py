@@ -15,6 +15,7 @@ from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
 from capsa.core.copies.uplink import PERIOD_SIZE
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import DeviceKey
+from capsa.core.pause import PauseRules
 from capsa.core.store.former_members import KEPT_SECONDS
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.stores.compaction import CARE_RATE
@@ -68,6 +69,8 @@ class Timing(Struct, frozen=True):
     """Between such questions to one that comes and goes."""
     mend: float = 60.0
     """Between looks at what is damaged, when no event brings one about."""
+    probe: float = 15.0
+    """Between looks at the battery, and at whether the connection is metered."""
 
     @property
     def bin_days(self) -> int:
@@ -124,6 +127,7 @@ class NodeConfig:
     """The part of the time in which the line may be used to make lost copies again."""
     packs: bool | None = None
     """Whether commands write packs; None: once all who are to read them can."""
+    pause_rules: PauseRules = field(default_factory=PauseRules)
     timing: Timing = field(default_factory=Timing)
 
     @property

@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.schedule.scheduler import Scheduler
-from capsa.api.schedule.status import RECORDS_FILE, KeptRecords, read_records, write_records
+from capsa.api.schedule.status import RECORDS_FILE, KeptRecords, read_records, request_run, write_records
 from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
 from capsa.runtime import Lane
 from capsa.testing.world.loop import run
@@ -220,3 +220,44 @@ def test_records_that_cannot_be_written_or_read_stop_nothing(tmp_path: Path) -> 
         assert len(folders.runs) == 2
 
     run(life())
+
+
+@pytest.mark.parametrize(
+    ("after", "requested", "paused_from", "events"),
+    [
+        ("", False, 0, ["resumed", "began", "ended"]),
+        ("", False, 50, ["began", "resumed", "began", "ended"]),
+        ("start-database", False, 50, ["began", "ended", "resumed"]),
+        ("", True, 0, ["began", "ended", "resumed"]),
+    ],
+    ids=["waits", "is interrupted", "runs its after command", "was requested"],
+)
+def test_a_backup_during_an_automatic_pause(tmp_path: Path, after, requested, paused_from, events) -> None:
+    async def story() -> None:
+        loop, seen = asyncio.get_running_loop(), []
+        start = loop.time()
+
+        async def keep(rule, history, quiet_s) -> Run:
+            seen.append("began")
+            await asyncio.sleep(100)
+            seen.append("ended")
+            return Run(1)
+
+        def is_paused() -> bool:
+            return loop.time() - start >= paused_from and "resumed" not in seen
+
+        if requested:
+            request_run(tmp_path, PHOTOS.key)
+        rules = [replace(PHOTOS, after=after)]
+        task = asyncio.create_task(
+            Scheduler(tmp_path, rules, AtOnce(), keep=keep, clock=Wall(), is_paused=is_paused).run()
+        )
+        await asyncio.sleep(HOUR)
+        assert not read_records(tmp_path).folders[PHOTOS.key].problem
+        seen.append("resumed")
+        await asyncio.sleep(200)
+        task.cancel()
+        await asyncio.wait([task])
+        assert seen == events
+
+    run(story())

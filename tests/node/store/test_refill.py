@@ -107,6 +107,7 @@ class Scene:
             fetcher=SimpleNamespace(fetch_into=partial(Fetcher.fetch_into, SimpleNamespace(fetch_remote=self.fetch))),
             rebalancer=SimpleNamespace(evicted=()),
             inheritance=None,
+            pause=SimpleNamespace(wait_until_resumed=lambda: asyncio.sleep(0)),
             claim_recovery=SimpleNamespace(
                 taking=lambda part: nullcontext(enter_result=self.uncounted.discard(part.digest) or ()),
                 review=lambda: asyncio.sleep(0),

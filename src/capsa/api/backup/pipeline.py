@@ -20,7 +20,7 @@ from capsa.api.copies.reconciliation import renew_claims
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources
-from capsa.api.home.adjustments import paused_until
+from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.listing import ask_sole_targets
 from capsa.core.snapshots.runs import Tally
@@ -134,7 +134,8 @@ class _Ending(Struct):
         await collect_garbage(connection, after_repair=self.losses.are_suspected or summary.repaired)
 
     async def _wait_for_copies(self) -> None:
-        if not await paused_until(self.connection) and not await ask_sole_targets(self.connection):
+        pause = await ask_pause(self.connection)
+        if not (pause.paused_until or pause.pause_reason) and not await ask_sole_targets(self.connection):
             began, seconds = loop_time(), min(_COPIES_S, self.order.rule.every / _WAITING_SHARE)
             await wait_for_copies(self.connection, (), seconds, unless_full=True)
             self.order.on_waited(loop_time() - began)

@@ -11,14 +11,16 @@ from typing import Annotated, Final, TypeAlias
 from msgspec import Meta, Struct
 
 from capsa.api.desktop.passphrase import Place, offered_place, used_place
-from capsa.api.home.adjustments import adjust_node, paused_until
+from capsa.api.home.adjustments import adjust_node, ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.router import allow_router
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.api.keystore.unlock import look_at_keys
 from capsa.api.members.choices import rename_computer
 from capsa.api.members.network import ask_balance
-from capsa.core.control.adjustments import PAUSE_SECONDS_MAX
+from capsa.api.results import moment_if
+from capsa.core.control.adjustments import PAUSE_SECONDS_MAX, Percent
+from capsa.core.pause import PauseReason
 from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
 from capsa.errors import NoSpaceError
 
@@ -43,32 +45,42 @@ class Preferences(Struct, frozen=True):
     offered_place: Place
     in_bucket: bool = False
     """Whether the store is in a bucket, so that `free` does not bound it."""
+    pause_reason: PauseReason | None = None
+    """Why the node has paused by itself."""
+    pause_on_metered: bool = False
+    pause_on_battery: int = 0
+    """The battery level in percent below which the node pauses; 0 for never."""
 
 
 class NewPreferences(Struct, frozen=True):
-    """What is to change; no copies are sent for `pause` seconds from now."""
+    """What is to change; no copies are sent for `pause` seconds from now. 0 also overrides an automatic pause."""
 
     name: str | None = None
     capacity: Size | None = None
     limit_upload: Size | None = None
     pause: Annotated[int, Meta(ge=0, le=int(PAUSE_SECONDS_MAX))] | None = None
+    pause_on_metered: bool | None = None
+    pause_on_battery: Percent | None = None
 
 
 async def read_preferences(connection: HomeConnection) -> Preferences:
     """Return the settings; the keys may be locked."""
     home, sealed = connection.home, (await look_at_keys(connection)).passphrase
-    settings = read_settings(home.root)
+    settings, pause = read_settings(home.root), await ask_pause(connection)
     return Preferences(
         (await connection.roster()).device_name(home.node) or home.name,
         settings.capacity or 0,
         (await ask_balance(connection)).kept_for,
         free_space(home.root),
         settings.limit_upload or 0,
-        await paused_until(connection),
+        moment_if(pause.paused_until),
         sealed,
         await asyncio.to_thread(used_place, home) if sealed else None,
         await asyncio.to_thread(offered_place) if sealed else "file",
         bool(settings.store),
+        pause.pause_reason,
+        pause.pause_on_metered,
+        pause.pause_on_battery,
     )
 
 
@@ -77,9 +89,22 @@ async def change_preferences(connection: HomeConnection, new: NewPreferences) ->
     limit = new.limit_upload and check_rate_limit(new.limit_upload)
     if new.name is not None:
         await rename_computer(connection, new.name.strip())
-    await adjust_node(connection, capacity=new.capacity, limit_upload=limit, pause_seconds=new.pause)
+    await adjust_node(
+        connection,
+        capacity=new.capacity,
+        limit_upload=limit,
+        pause_seconds=new.pause,
+        pause_on_metered=new.pause_on_metered,
+        pause_on_battery=new.pause_on_battery,
+    )
+    settings = HomeSettings(
+        capacity=new.capacity,
+        limit_upload=limit,
+        pause_on_metered=new.pause_on_metered,
+        pause_on_battery=new.pause_on_battery,
+    )
     try:
-        write_settings(connection.home.root, HomeSettings(capacity=new.capacity, limit_upload=limit))
+        write_settings(connection.home.root, settings)
     except NoSpaceError as error:  # just when less space for others is wanted
         raise NoSpaceError(error.message, "The change applies until capsa restarts.") from None
 

@@ -19,6 +19,7 @@ from capsa.core.catalog.heads import Head
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import format_id
+from capsa.core.pause import PauseReason
 from capsa.core.schedule import next_run_by
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
@@ -27,7 +28,9 @@ _LOOK_SECONDS: Final = 0.2
 _DOORS: Final = {"s3": "S3", "dav": "WebDAV"}
 
 
-def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bool) -> list[Finding]:
+def check_backups(
+    home: Home, keys: KeysState | None, now: float, *, serving: bool, pause: PauseReason | None = None
+) -> list[Finding]:
     """Return the findings on the folders of this computer. This blocks, but does not wait for a disk that hangs."""
     known, records, findings = kept_histories(home.root, now), read_records(home.root), []
     if known and not serving:
@@ -53,7 +56,7 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     for rule, history in known:
         # The command of `before` may mount the folder.
         unreadable = "" if rule.before or rule.stdin_from else _look_at(rule.folder, history.files, rule.exclude_file)
-        findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))
+        findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until, pause=pause))
     for one in watched_folders(home.root):
         if one.problem:
             findings.append(Finding("backup", Level.ERROR, f"{one.folder} is not being stored: {one.problem}."))

@@ -36,6 +36,7 @@ from capsa.core.control.status import BucketLine, CareReply
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine
+from capsa.core.pause import PauseReason
 from capsa.core.text.times import moment
 
 
@@ -150,6 +151,8 @@ class Status(Struct, frozen=True):
     dav: str | None = None
     """The URL at which the running node answers WebDAV requests; None if it does not."""
     targets: tuple[Target, ...] = ()
+    pause_reason: PauseReason | None = None
+    """Why the node has paused by itself: `metered` or `battery`."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -226,6 +229,7 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         s3=s3,
         dav=dav,
         targets=assessment.targets,
+        pause_reason=assessment.facts.pause_reason,
     )
 
 

@@ -16,7 +16,7 @@ from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.backup.overlaps import check_overlaps
 from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups, check_other_backups
-from capsa.api.home.adjustments import paused_until
+from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
@@ -144,7 +144,8 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
         summary = _guess_summary(connection, status, heads, findings)
     with suppress(HomeError, LockedError):
         keys = await look_at_keys(connection)
-    check = partial(check_backups, home, keys, now, serving=status.serving)
+    pause = await ask_pause(connection)
+    check = partial(check_backups, home, keys, now, serving=status.serving, pause=pause.pause_reason)
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_late_backups(home.root) + check_restores(home.root) + check_file_warnings(home.root)
@@ -156,7 +157,17 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     binned = await _find_binned(connection) if status.refusing else None
     targets, local_now = await ask_targets(connection, look=True), moment(now).astimezone()
     findings += check_targets(targets, local_now, overdue_days(connection)) if targets else []
-    facts = FileFacts(status, summary, home.owner, silent, locked, await paused_until(connection), binned, targets)
+    facts = FileFacts(
+        status,
+        summary,
+        home.owner,
+        silent,
+        locked,
+        moment_if(pause.paused_until),
+        binned,
+        targets,
+        pause_reason=pause.pause_reason,
+    )
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), local_now)
     described = tuple(await describe_targets(connection, targets)) if targets else ()
     return Assessment(verdict, facts, keys, moment_if(drills.passed), described)

@@ -17,6 +17,8 @@ async def adjust_node(
     capacity: int | None = None,
     limit_upload: int | None = None,
     pause_seconds: float | None = None,
+    pause_on_metered: bool | None = None,
+    pause_on_battery: int | None = None,
 ) -> None:
     """Change the bytes kept for others, the bytes sent a second (0: any), or the pause of copying (0: none).
 
@@ -29,13 +31,19 @@ async def adjust_node(
         check_rate_limit(limit_upload)
     if pause_seconds is not None and not 0 <= pause_seconds <= PAUSE_SECONDS_MAX:
         raise UsageError("A pause lasts 24 hours at most.", "Give 0 to 24 hours.")
-    await connection.link.ask(Adjust(capacity, limit_upload, pause_seconds), Adjusted)
+    await connection.link.ask(
+        Adjust(capacity, limit_upload, pause_seconds, pause_on_metered, pause_on_battery), Adjusted
+    )
+
+
+async def ask_pause(connection: HomeConnection) -> Adjusted:
+    """Return whether and why the node is paused."""
+    try:
+        return await connection.link.ask(Adjust(), Adjusted)
+    except UnknownKindError:  # an older node knows no pause
+        return Adjusted(0)
 
 
 async def paused_until(connection: HomeConnection) -> datetime | None:
-    """Return when the node sends copies again; None if it does now."""
-    try:
-        until = (await connection.link.ask(Adjust(), Adjusted)).paused_until
-    except UnknownKindError:  # an older node knows no pause
-        return None
-    return moment(until) if until else None
+    """Return when the owner's pause ends; None if there is none."""
+    return moment(until) if (until := (await ask_pause(connection)).paused_until) else None

@@ -20,6 +20,7 @@ from capsa.core.bucket import objects
 from capsa.core.bucket.budget import Budget
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.keys import Label
+from capsa.core.pause import PauseRules
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.errors import HomeError
 from capsa.net.base import Transport
@@ -29,6 +30,7 @@ from capsa.net.throttle import RateLimit, limit_transports
 from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
 from capsa.node.app import Node
+from capsa.node.blocks.pause import MachineProbe
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
 from capsa.stores.bucket.base import FOLDER, Bucket
 from capsa.stores.compaction import CARE_RATE
@@ -56,6 +58,7 @@ def make_node(
     serving: bool = True,
     read_only: bool = False,
     router: str | None = None,
+    probe: MachineProbe | None = None,
 ) -> Node:
     """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others.
 
@@ -96,6 +99,7 @@ def make_node(
         bucket_budget=Budget(**{name: value for name, value in budget.items() if value is not None}),
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
         packs={"yes": True, "no": False}.get(settings.packs or ""),
+        pause_rules=PauseRules().changed(settings.pause_on_metered, settings.pause_on_battery),
         timing=Timing(
             bin=(settings.bin_days or BIN_DAYS) * 86400.0,
             scrub=float(settings.scrub or PERIOD_SECONDS),
@@ -123,6 +127,7 @@ def make_node(
         router=SystemRouterLink(workers) if serving else None,
         bucket=bucket,
         places=SystemPlaces(settings.tls_authorities, home.root),
+        probe=probe,
     )
 
 

@@ -127,6 +127,8 @@ ABOUT: Final = {
     ),
     "limit_upload": ("upload bandwidth limit per second; 0 means no limit", '"2MB"'),
     "limit_download": ("download bandwidth limit per second; 0 means no limit", '"50Mbit"'),
+    "pause_on_metered": ("whether backups, repair and incoming copies pause on a metered connection", "false"),
+    "pause_on_battery": ("battery level below which they pause while no charger is connected; 0 means never", '"20%"'),
     "lan": ("whether to discover members on the local network, and to be discoverable there", "true"),
     "map_port": (
         "whether to ask the router to forward the port; applies only to the router in use when this is first set",
@@ -175,7 +177,7 @@ class HomeSettings(Struct, frozen=True):
     """The settings of a home; None where one was never given.
 
     Sizes in bytes, `care_rate` and the `limit_`s in bytes a second, `scrub` and `repair_after` in seconds,
-    `repair_share` in percent. `log_file` is an absolute path, or empty for none.
+    `repair_share` and `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
     `owner_limit` is a number of bytes, or a text as `parse_limit` returns it.
     """
 
@@ -223,6 +225,8 @@ class HomeSettings(Struct, frozen=True):
     store_credentials: str | None = None
     store_budget: int | None = None
     store_requests: int | None = None
+    pause_on_metered: bool | None = None
+    pause_on_battery: int | None = None
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -436,6 +440,8 @@ class _Setting(Struct, frozen=True):
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,
+            "pause_on_metered": self._switch,
+            "pause_on_battery": lambda: self._within(self._number(parse_percent, "a percentage"), 0, 100, "0 to 100 %"),
             "lan": self._switch,
             "map_port": self._switch,
             "public_host": lambda: self._checked(check_public_host),

@@ -38,10 +38,11 @@ from capsa.core.schedule import (
 )
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
-from capsa.runtime import Clock, Lane, Workers
+from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
 
 LOOK_S: Final = 30.0
 """How often the schedule is compared to the clock: that goes on while the computer sleeps, and may jump."""
+_PAUSE_LOOK_S: Final = 5.0
 _PATIENCE_S: Final = 3600.0
 """A folder that takes longer holds up no others: it may be large, or its disk hang."""
 _PATIENCE_WATCHED_S: Final = 600.0
@@ -69,12 +70,15 @@ class Scheduler:
         clock: Clock | None = None,
         unlocked: Callable[[], Awaitable[bool]] | None = None,
         forget: KeepRules | None = None,
+        is_paused: Callable[[], bool] = lambda: False,
     ) -> None:
         """Prepare it. `keep` stores a folder, by default in a process of its own; `unlocked` tells of the keys.
 
-        `forget` says which snapshots of the folders to keep; all if None.
+        `forget` says which snapshots of the folders to keep; all if None. While the node `is_paused`, only the backups
+        run that the owner requests.
         """
         self._root = root
+        self._is_paused = is_paused
         self._rules = {rule.key: rule for rule in rules}
         self._paces: dict[str, Pace] = {}
         self._patience_s = _PATIENCE_WATCHED_S if any(rule.watch for rule in rules) else _PATIENCE_S
@@ -117,20 +121,24 @@ class Scheduler:
             history = history_of(rule, self._records.folders, self._clock.now())
             try:
                 await self._remember(key, history)
-                is_busy = is_taken(self._root, lock_of(key))  # by a command that backs it up, or restores it
-                if not is_busy and await self._is_wanted(rule, history):
+                if not self._has_to_wait(key) and await self._is_wanted(rule, history):
                     async with self._in_turn():
-                        await self._keep_one(rule, history)
+                        if not self._has_to_wait(key):
+                            await self._keep_one(rule, history)
             except Exception:  # noqa: BLE001 - it is told, and tried again
                 _log.exception("%s is not backed up", rule.folder)
                 self._paces[key] = self._paces[key].failed(loop.time())
                 await self._remember(key, replace(history, problem=_FAILED, locked=False, changed=True))
                 await asyncio.sleep(LOOK_S)
-            soon = None if is_taken(self._root, lock_of(key)) else self._next_run(rule)
+            soon = None if self._has_to_wait(key) else self._next_run(rule)
             self._changed[key].clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
                     await self._changed[key].wait()
+
+    def _has_to_wait(self, key: str) -> bool:
+        """Whether a command backs up or restores this folder, or an automatic pause holds its backup back."""
+        return is_taken(self._root, lock_of(key)) or (self._is_paused() and not is_requested(self._root, key))
 
     def _adopt_later_runs(self) -> None:
         """Take over what `capsa backup` has recorded of later runs, also for a schedule that it has just added."""
@@ -174,14 +182,31 @@ class Scheduler:
         await self._remember(rule.key, begun)
         self.running.add(rule.key)
         try:
-            done = await self._keep(rule, history, 0.0 if take_request(self._root, rule.key) else QUIET_S)
+            done = await self._keep_unless_paused(rule, history)
         finally:
             self.running.discard(rule.key)
         pace, now = self._paces[rule.key], loop.time()
+        if done is None:  # it has not failed, and continues after the pause
+            self._paces[rule.key] = pace.changed(now)
+            return
         self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
         await self._remember(rule.key, done.after(begun, at))
         if done.problem and done.problem != history.problem:
             _log.warning("%s is not backed up: %s", rule.folder, done.problem)
+
+    async def _keep_unless_paused(self, rule: FolderRule, history: FolderHistory) -> Run | None:
+        """Run a backup; return None if an automatic pause has interrupted it."""
+        was_requested = take_request(self._root, rule.key)
+        if was_requested or rule.after:  # that command may have to start a service again that `before` has stopped
+            return await self._keep(rule, history, 0.0 if was_requested else QUIET_S)
+        running = asyncio.ensure_future(self._keep(rule, history, QUIET_S))
+        try:
+            while not running.done() and not self._is_paused():
+                await asyncio.wait([running], timeout=_PAUSE_LOOK_S)
+        finally:
+            running.cancel()
+            await wait_uncancelled(running)
+        return None if running.cancelled() else running.result()
 
     async def _remember(self, key: str, history: FolderHistory) -> None:
         if history == self._records.folders.get(key):

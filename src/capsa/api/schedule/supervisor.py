@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -31,7 +32,15 @@ _log = logging.getLogger(__name__)
 class Supervisor:
     """Runs the scheduler of a home, anew whenever its kept folders or its rules of forgetting change."""
 
-    def __init__(self, home: Home, settings: HomeSettings, workers: Workers, clock: Clock) -> None:
+    def __init__(
+        self,
+        home: Home,
+        settings: HomeSettings,
+        workers: Workers,
+        clock: Clock,
+        is_paused: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._is_paused = is_paused
         self._home = home
         self._settings = settings
         self._workers = workers
@@ -41,6 +50,10 @@ class Supervisor:
     def is_backing_up(self) -> bool:
         """Whether a folder is being stored just now."""
         return self._scheduler is not None and bool(self._scheduler.running)
+
+    def is_occupied(self) -> bool:
+        """Whether drills and other chores have to wait: for a backup, or for the end of an automatic pause."""
+        return self.is_backing_up() or self._is_paused()
 
     async def run(self) -> None:
         """Follow the settings until cancelled. While the file is invalid, the last valid ones hold."""
@@ -63,7 +76,9 @@ class Supervisor:
         if settings.scheduled:
             from capsa.api.schedule.scheduler import Scheduler
 
-            scheduler = Scheduler(self._home.root, settings.scheduled, self._workers, forget=settings.forget)
+            scheduler = Scheduler(
+                self._home.root, settings.scheduled, self._workers, forget=settings.forget, is_paused=self._is_paused
+            )
             self._scheduler = scheduler
             await scheduler.run()
 

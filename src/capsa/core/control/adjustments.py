@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import Annotated, Final, TypeAlias
 
 from msgspec import Meta
 
 from capsa.core.control.status import ContactLine
 from capsa.core.members.statements import ADDRESSES_MAX, Address
 from capsa.core.messages import Count, Message, Text
+from capsa.core.pause import PauseReason
 
 HOST_LENGTH_MAX: Final = 240
 """With a scheme and a port, it fits an address."""
 PAUSE_SECONDS_MAX: Final = 24 * 3600
 _CONTACTS_MAX: Final = 16
+Percent: TypeAlias = Annotated[int, Meta(ge=0, le=100)]
 
 
 class SetRouter(Message, frozen=True, array_like=True):
@@ -69,17 +71,22 @@ class ContactsDialled(Message, frozen=True, array_like=True):
 class Adjust(Message, frozen=True, array_like=True):
     """Change the bytes kept for others, the bytes sent a second (0: any), or the pause (0: none); None changes nothing.
 
-    The reply is `Adjusted`.
+    A pause of 0 also overrides an automatic pause, whose rules are the last two fields. The reply is `Adjusted`.
     """
 
     code = 266
     capacity: Count | None = None
     limit_upload: Count | None = None
     pause_seconds: Annotated[float, Meta(ge=0, le=PAUSE_SECONDS_MAX)] | None = None
+    pause_on_metered: bool | None = None
+    pause_on_battery: Percent | None = None
 
 
 class Adjusted(Message, frozen=True, array_like=True):
-    """The Unix time at which the node sends copies again; 0 if it does now."""
+    """The Unix time at which the owner's pause ends, or 0; the reason for an automatic pause, and its rules."""
 
     code = 267
     paused_until: Count
+    pause_reason: PauseReason | None = None
+    pause_on_metered: bool = False
+    pause_on_battery: Percent = 0

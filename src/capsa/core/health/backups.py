@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.pause import PauseReason
 from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
 from capsa.core.text.times import rfc3339
 
@@ -21,12 +22,20 @@ def check_drills(history: DrillHistory) -> list[Finding]:
 
 
 def check_backup(
-    rule: FolderRule, history: FolderHistory, now: float, *, unreadable: str = "", open_until: float = math.inf
+    rule: FolderRule,
+    history: FolderHistory,
+    now: float,
+    *,
+    unreadable: str = "",
+    open_until: float = math.inf,
+    pause: PauseReason | None = None,
 ) -> Finding:
     """Check a folder that may be `unreadable` now, for this reason; a run has the keys `open_until` a Unix time."""
     if history.locked and open_until > now:
         history = replace(history, problem="the keys were locked at the last try")
     if is_overdue(rule, history, now):
+        if pause is not None and not history.problem:
+            history = replace(history, problem=f"backups are paused, because {pause.cause}")
         return Finding("backup", Level.ERROR, f"{describe_gap(rule, history, now)}.")
     if history.problem:
         return Finding("backup", Level.ERROR, f"The last backup of {rule.key} failed: {history.problem}.")

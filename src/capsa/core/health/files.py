@@ -15,6 +15,7 @@ from capsa.core.control.status import PeerLine, StatusReply
 from capsa.core.control.targets import TargetLine
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary
 from capsa.core.health.targets import advise_check, advise_other_disk, name_with_times, unchecked_targets
+from capsa.core.pause import PauseReason
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
@@ -52,6 +53,8 @@ class FileFacts(Struct, frozen=True):
     binned: BinShare | None = None
     """What the owner has in this node's bin; known only while a holder is full."""
     targets: tuple[TargetLine, ...] = ()
+    pause_reason: PauseReason | None = None
+    """Why the node has paused by itself."""
 
     @property
     def others(self) -> int:
@@ -230,6 +233,8 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
     if (more := wanted - facts.others) > 0:
         sentence = f"{lack} until {'another computer joins' if more == 1 else f'{more} more computers join'}."
         return FileJudgment(Safety.WORKING, sentence, _INVITE, is_problem=True)
+    if facts.pause_reason is not None:
+        return FileJudgment(Safety.WORKING, f"{lack}; they will be made after the pause.", is_problem=True)
     end = f", done {tell_end(now, status.repair_seconds)}" if status.repair_seconds else ""
     return FileJudgment(Safety.WORKING, f"{lack}; they are being made{end}.", _leave_on(facts), is_problem=True)
 

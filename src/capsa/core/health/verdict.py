@@ -74,6 +74,8 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_TOLD_MAX]
     safety = _SAFETIES[told[0].level] if told and files.safety is not Safety.LOST else files.safety
     sentence = " ".join(finding.message for finding in (told if copies in told else (*told, copies)))
+    if (reason := facts.files.pause_reason) is not None:  # not a finding: the files are no less safe for it
+        sentence += f" Scheduled backups, repair and incoming copies are paused, because {reason.cause}."
     advice = next((finding.remedy for finding in (*told, copies) if finding.remedy), "")
     problems = {Problem.COPIES: _in_full(copies)} if files.is_problem else {}
     for finding in wrong:

@@ -1,20 +1,35 @@
-"""The owner's pause: for some hours this node sends no copies. It answers others as ever."""
+"""The pause of a node. It still answers audits, and serves what it stores.
+
+The owner's pause lasts some hours, in which the node sends no copies. The automatic pause lasts while the connection is
+metered or the battery is low: the node then takes no copies, and sends only those that a command waits for.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec import Struct
 
-from capsa.errors import DiskError, NoSpaceError
+from capsa.core.pause import Conditions, PauseReason, PauseRules, find_reasons
+from capsa.errors import DiskError, NoSpaceError, RefusedError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import loop_time, wait_at_most
 
 _KEY: Final = "pause"
+_log = logging.getLogger(__name__)
+
+
+class MachineProbe(Protocol):
+    """Asks the operating system about the connection and the battery."""
+
+    async def conditions(self) -> Conditions:
+        """Return within seconds, and never raise: what cannot be found out keeps its default."""
+        ...
 
 
 class _Span(Struct, frozen=True, array_like=True):
@@ -25,10 +40,20 @@ class _Span(Struct, frozen=True, array_like=True):
 
 
 class Pause(Component):
-    """Ends by the clock or by the time that ran, whichever is first: a clock may jump, and a computer sleep."""
+    """The owner's pause ends by the clock or by the time that ran, whichever is first: a clock may jump."""
 
-    def __init__(self, context: NodeContext) -> None:
+    def __init__(self, context: NodeContext, probe: MachineProbe | None = None) -> None:
+        """Without a `probe`, there is no automatic pause."""
         super().__init__(context)
+        self.reason: PauseReason | None = None
+        """The cause of the automatic pause; None while there is no such pause."""
+        self.rules: PauseRules = self._config.pause_rules
+        self.on_resumed: Callable[[], None] = lambda: None
+        """Is called when an automatic pause has ended."""
+        self._probe = probe
+        self._conditions = Conditions()
+        self._reasons = self._overridden = frozenset[PauseReason]()
+        self._resumed = asyncio.Event()
         self._span = _Span()
         self._ends_at = -math.inf
         self._changed = asyncio.Event()
@@ -38,10 +63,63 @@ class Pause(Component):
         self._span = span = await self._load_value(_KEY, _Span, size_max=64) or _Span()
         if span.began <= (now := self._clock.now()) < span.until:
             self._ends_at = loop_time() + span.until - now
+        await self._look()
 
     def seconds_left(self) -> float:
-        """Return how long the pause lasts; 0 if there is none."""
+        """Return how long the owner's pause lasts; 0 if there is none."""
         return max(0.0, min(self._ends_at - loop_time(), self._span.until - self._clock.now()))
+
+    @property
+    def is_on(self) -> bool:
+        """Whether background jobs have to wait, for either kind of pause."""
+        return self.reason is not None or self.seconds_left() > 0
+
+    def check_accepts(self) -> None:
+        """Raise `RefusedError` during an automatic pause.
+
+        After this error every release of capsa tries again later, and takes the node neither for full nor for faulty.
+        """
+        if self.reason is not None:
+            raise RefusedError("This computer is paused, and takes no copies for now.")
+
+    async def wait_until_resumed(self) -> None:
+        """Wait for the end of an automatic pause."""
+        while self.reason is not None:
+            self._resumed.clear()
+            await self._resumed.wait()
+
+    def override(self) -> None:
+        """End the automatic pause. Each present reason counts again once it has gone and come back."""
+        self._overridden = self._reasons
+        self._decide()
+
+    def change_rules(self, on_metered: bool | None, below_percent: int | None) -> None:
+        """Change the rules of the automatic pause; None changes nothing."""
+        if (rules := self.rules.changed(on_metered, below_percent)) != self.rules:
+            self.rules, self._reasons = rules, frozenset()
+            self._decide()
+
+    async def _look(self) -> None:
+        if self._probe is not None:
+            self._conditions = await self._probe.conditions()
+            self._decide()
+
+    def _decide(self) -> None:
+        self._reasons = find_reasons(self._conditions, self.rules, self._reasons)
+        self._overridden &= self._reasons
+        before, self.reason = self.reason, max(self._reasons - self._overridden, default=None)
+        if self.reason is not None and self.reason is not before:
+            _log.info("backups, repair and incoming copies are paused, because %s", self.reason.cause)
+        elif self.reason is not before:
+            _log.info("backups, repair and incoming copies are resumed")
+            self._resumed.set()
+            self.on_resumed()
+
+    async def watch(self) -> None:
+        """Follow the conditions of the machine, until cancelled."""
+        while self._probe is not None:
+            await asyncio.sleep(self._timing.probe)
+            await self._look()
 
     async def set(self, seconds: float) -> None:
         """Pause from now on; 0 ends that. On a full disk this holds until the node ends."""

@@ -111,6 +111,11 @@ class BlockSender(Component):
         """Whether the owner wants no copies to be sent now. No node is `willing` then."""
         return self._pause.seconds_left() > 0
 
+    @property
+    def is_background_paused(self) -> bool:
+        """Whether copies that no command waits for are not to be sent now."""
+        return self._pause.is_on
+
     def willing(self) -> set[NodeId]:
         """Return the nodes that can be reached, and were neither silent nor refused our blocks lately."""
         if self.is_paused:

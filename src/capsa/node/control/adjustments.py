@@ -27,12 +27,16 @@ class AdjustmentHandlers(Component):
     async def _adjust(self, session: Session, message: Adjust, payload: memoryview) -> Answer:
         if message.limit_upload is not None and self._upload is not None:
             self._upload.change(message.limit_upload)
+        self._pause.change_rules(message.pause_on_metered, message.pause_on_battery)
+        if message.pause_seconds == 0:
+            self._pause.override()
         if message.pause_seconds is not None:
             await self._pause.set(message.pause_seconds)
         if message.capacity is not None and self._config.serving:
             await self._resize(message.capacity)
-        left = self._pause.seconds_left()
-        return Adjusted(round(self._clock.now() + left) if left else 0), ()
+        left, rules = self._pause.seconds_left(), self._pause.rules
+        until = round(self._clock.now() + left) if left else 0
+        return Adjusted(until, self._pause.reason, rules.on_metered, rules.below_percent), ()
 
     async def _resize(self, capacity: int) -> None:
         before = self._storage.capacity

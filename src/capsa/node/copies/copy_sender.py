@@ -45,8 +45,12 @@ class _PausedError(Exception):
 class Delivery:
     """An attempt to give nodes blocks of a part, and its result. It uses the line for a `share` of the time."""
 
-    def __init__(self, part: ClaimPart, *, share: float = 1.0, progress: CopyProgress | None = None) -> None:
+    def __init__(
+        self, part: ClaimPart, *, share: float = 1.0, progress: CopyProgress | None = None, is_requested: bool = False
+    ) -> None:
         self.part = part
+        self.is_requested = is_requested
+        """Whether a command of the owner waits for it: then it goes on during an automatic pause."""
         self.share = share
         self.progress = progress
         self.size = 0
@@ -93,6 +97,8 @@ class CopySender(Component):
 
     def takers(self, refusals: Refusals, owner: OwnerId | None = None) -> set[NodeId]:
         """Return the nodes that take copies of an owner's blocks now; without an owner, of all blocks."""
+        if self._blocks.is_background_paused:
+            return set()
         return (self._placement.takers() & self._blocks.willing()) - refusals.nodes(owner)
 
     def choose(
@@ -203,7 +209,7 @@ class CopySender(Component):
         distinct = [part.blocks[index] for index in first.values()]
         sent, now = 0, asyncio.get_running_loop().time
         for batch in batched(distinct, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda block: block[1]):
-            if self._blocks.is_paused:
+            if self._blocks.is_paused if delivery.is_requested else self._blocks.is_background_paused:
                 raise _PausedError
             blocks = []
             for block, _, _ in batch:

@@ -167,7 +167,7 @@ class Rebalancer(Component):
         self._worker.wake()
 
     async def _rebalance(self) -> None:
-        if self._pause.seconds_left():
+        if self._pause.is_on:
             return
         self._refusals.clear()
         if (departure := self.departure) is not None:
@@ -196,7 +196,7 @@ class Rebalancer(Component):
     async def _move_all(self, parts: Sequence[bytes], *, surplus: bool) -> None:
         freed = 0
         for digest in parts:
-            if self._pause.seconds_left() or (surplus and not self._is_fuller_than(_ROOMY_PERCENT)):
+            if self._pause.is_on or (surplus and not self._is_fuller_than(_ROOMY_PERCENT)):
                 break
             with _staying():
                 part = await self._storage.load_part(digest)
@@ -222,7 +222,7 @@ class Rebalancer(Component):
             departure.moving = sum(sizes.values())
         stuck, seen = 0, set()
         for digest, size in sizes.items():
-            if self.departure is not departure or self._pause.seconds_left():  # it was called off, or has to wait
+            if self.departure is not departure or self._pause.is_on:  # it was called off, or has to wait
                 return
             if (part := await self._storage.readable_part(digest)) is not None:
                 if part.owner != self._config.owner and await self._survey.claimed_here(part):

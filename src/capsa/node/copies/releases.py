@@ -99,7 +99,7 @@ class PendingReleases(Component):
 
         It is not if a node refuses them because it is full: the releases may be what makes room there.
         """
-        if self._sender.is_paused:
+        if self._sender.is_background_paused:
             self._waiting_since = math.inf
             return True
         now = asyncio.get_running_loop().time()

@@ -201,6 +201,7 @@ class Replicator(Component):
             part,
             share=1.0 if in_a_hurry else self._config.repair_share,
             progress=None if digest in self._replicating else self.progress,
+            is_requested=digest in self._replicating or digest in self._hurried,
         )
         try:
             asked = await self._collect_receipts(delivery, claims, counting, offloaded)
@@ -327,7 +328,7 @@ class Replicator(Component):
         self._gave_up.clear(but=set(parts))
         for digest in hurried.keys() - set(parts):
             self._attended(digest, hurried[digest])
-        seen = set[BlockId]()
+        parts, seen = [digest for digest in parts if not self._has_to_wait(digest)], set[BlockId]()
         self.progress.begin(sum([await self._missing_size(digest, seen) for digest in parts if self._can_gain(digest)]))
         try:
             for digest in sorted(parts, key=lambda digest: digest not in self._hurried):
@@ -335,7 +336,7 @@ class Replicator(Component):
                     return  # they came meanwhile, and woke us
                 times = self._hurried.get(digest, 0)
                 try:
-                    if self._can_gain(digest):
+                    if self._can_gain(digest) and not self._has_to_wait(digest):
                         await self._complete_part(digest)
                 finally:
                     self._attended(digest, times)
@@ -357,6 +358,10 @@ class Replicator(Component):
         """Forget that a part was hurried, unless `hurry` was called for it again meanwhile."""
         if self._hurried.get(digest) == times:
             del self._hurried[digest]
+
+    def _has_to_wait(self, digest: bytes) -> bool:
+        """Whether an automatic pause holds a part back. It does not if the owner has asked for its repair."""
+        return self._blocks.is_background_paused and not self._blocks.is_paused and digest not in self._hurried
 
     def _can_gain(self, digest: bytes) -> bool:
         """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""

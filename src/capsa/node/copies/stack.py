@@ -7,7 +7,7 @@ import asyncio
 from capsa.net.session import Session
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.fetcher import Fetcher
-from capsa.node.blocks.pause import Pause
+from capsa.node.blocks.pause import MachineProbe, Pause
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
@@ -33,12 +33,13 @@ from capsa.node.peer_stack import PeerStack
 class ReplicationStack:
     """The components that move blocks, and those that know where they are."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, probe: MachineProbe | None = None) -> None:
         context.storage.copy_rule = peers.members.copy_rule
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(peers.members, peers.links)
         self.fetcher = fetcher = Fetcher(context, peers, placement, transfers)
-        self.pause = Pause(context)
+        self.pause = Pause(context, probe)
+        self.pause.on_resumed = self._accept_again
         self.sender = sender = BlockSender(context, peers, placement, transfers, self.pause)
         self.arrivals = Arrivals(context, sender, transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
@@ -61,6 +62,7 @@ class ReplicationStack:
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
         self._serving = context.config.serving
         self._listeners = peers.listeners
+        self._peers = peers
 
     def met(self, session: Session) -> None:
         """Continue with what waited for this node: a session with it opened."""
@@ -75,6 +77,11 @@ class ReplicationStack:
         self.replicator.wake()
         self.releases.wake()
         self.rebalancer.wake()
+
+    def _accept_again(self) -> None:
+        """Resume, and renew all sessions, so that the other nodes try at once what this one has refused."""
+        self._peers.links.renew(self._peers.members.roster.members)
+        self._resume()
 
     async def open(self) -> None:
         """Recall for whom this node stores nothing, which lost nodes were made up for, and which were asked."""
@@ -101,3 +108,4 @@ class ReplicationStack:
                 group.create_task(self.last_copies.run())
                 group.create_task(self.offloader.run())
                 group.create_task(self.pause.run(self._resume))
+                group.create_task(self.pause.watch())

@@ -12,6 +12,7 @@ from msgspec import Struct
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
+from capsa.node.blocks.pause import Pause
 from capsa.node.context import Component, NodeContext
 from capsa.node.periodic import PeriodicWorker
 
@@ -39,11 +40,13 @@ class BlockRepairer(Component):
         self,
         context: NodeContext,
         fetcher: Fetcher,
+        node_pause: Pause,
         wanted: Callable[[Sequence[BlockId]], Awaitable[Sequence[BlockId]]],
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
         self._fetcher = fetcher
+        self._node_pause = node_pause
         self._wanted = wanted
         self._worker = PeriodicWorker(
             self._mend, pause=self._timing.mend, log=_log, failure="repair of damaged blocks postponed"
@@ -78,7 +81,7 @@ class BlockRepairer(Component):
         """Return whether the block is whole again. Raises `NoSpaceError` and `DiskError`: all would meet them."""
         loop = asyncio.get_running_loop()
         pause = self._pauses.get(block, _Pause(0.0, self._timing.mend))
-        if loop.time() < pause.until:
+        if loop.time() < pause.until or self._node_pause.reason is not None:
             return False
         try:
             found = await self._fetcher.fetch_remote(block)

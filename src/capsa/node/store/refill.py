@@ -56,6 +56,7 @@ class Refiller(Component):
         self._links = peers.links
         self._placement = replication.placement
         self._fetcher = replication.fetcher
+        self._pause = replication.pause
         self._evicted = replication.rebalancer.evicted
         self._limits = limits
         self._claim_recovery = replication.claim_recovery
@@ -221,12 +222,14 @@ class Refiller(Component):
         A part that lacks blocks which only an absent node may have is left for another time; the rest is taken.
         """
         whole = True
+        await self._pause.wait_until_resumed()
         try:
             session = await self._links.session(node)
             known = set(await self._store.parts()) - await self._claim_recovery.uncounted()
             lost = set(await self._store.lost_parts())
             settled = known - await self._claim_recovery.under_replicated()
             async for part in fetch_parts(session, self._config.network, without=settled, timeout=self._timing.ask):
+                await self._pause.wait_until_resumed()
                 if part.digest not in known:
                     whole &= await self._take_part(part, lost=part.digest in lost)
                 await self._claim_recovery.count_copies_at(node, part)

@@ -30,7 +30,7 @@ _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
     "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until bucket s3 dav "
-    "targets"
+    "targets pause_reason"
 )
 
 EXAMPLES: Final = (

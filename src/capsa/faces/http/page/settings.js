@@ -14,6 +14,7 @@ export const icon = "sliders";
 
 const EVERY_MS = 5000;
 const PAUSES = [1, 4, 12];
+const CAUSES = { metered: "the connection is metered", battery: "the battery is low" };
 const DECLINED = "copies declined";
 
 const act = (label, work, options) => button(label, () => Promise.resolve(work()).catch(notifyProblem).then(() => dispatchEvent(new Event("capsa:changed"))), options);
@@ -32,7 +33,7 @@ export async function show(_place, main) {
   }
   return keepShowing(main, EVERY_MS, async () => {
     const [now, copies, router, { keys }] = await Promise.all(["/settings", "/settings/copies", "/router", "/settings/keys"].map((path) => call("GET", path)));
-    return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), computer(now),
+    return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), automaticPause(now), computer(now),
       group("Access keys", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
         row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))));
   });
@@ -53,6 +54,13 @@ const line = ({ limit_upload: limit, paused_until: paused }, router) => group("I
     : row("Pause", "Send no copies for a while.", PAUSES.map((hours) => act(count(hours, "hour"), () => change({ pause: hours * 3600 }), { "aria-label": `Pause for ${count(hours, "hour")}` }))),
   row("Router", routerLines(router), routerButtons(router)),
   row("Host name", router.host || "None. With a dynamic DNS name, other members can always find this computer.", act("Change …", () => askHost(router.host), { "aria-label": "Change … Host name" })));
+
+const automaticPause = ({ pause_reason: reason, pause_on_metered: metered, pause_on_battery: percent }) => group("Automatic pause",
+  reason && row("Paused", h("p", { class: "warn" }, `Scheduled backups, repair and incoming copies are paused, because ${CAUSES[reason]}.`), act("Resume now", () => change({ pause: 0 }))),
+  row("Metered connection", metered ? "Backups and copies pause on a metered connection, such as a phone's hotspot." : "Backups and copies continue on a metered connection.",
+    act(metered ? "Do not pause" : "Pause", () => change({ pause_on_metered: !metered }), { "aria-label": `${metered ? "Do not pause" : "Pause"} on a metered connection` })),
+  single("Low battery", percent ? `Backups and copies pause below ${percent} % while no charger is connected.` : "Backups and copies continue on a low battery.", "Enter 0 to never pause, or 100 to pause whenever the computer runs on battery.",
+    "Pause below this percentage", { type: "number", min: 0, max: 100, value: percent }, (value) => change({ pause_on_battery: Number(value) })));
 
 const computer = ({ name, passphrase, place }) => group("This computer",
   single("Name", name, "All members see it.", "Name of this computer", { value: name, maxlength: 64 }, (value) => change({ name: value })),

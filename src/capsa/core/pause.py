@@ -1,0 +1,82 @@
+"""Decide when a node pauses its background work by itself: on a metered connection, or on a low battery."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence, Set
+from enum import StrEnum
+from typing import Final, Self
+
+from msgspec import Struct
+
+BATTERY_PERCENT: Final = 20
+_HYSTERESIS_PERCENT: Final = 5
+"""A battery's level wavers with the load. Without a charger, it must rise by this much to end a pause."""
+
+
+class PauseReason(StrEnum):
+    """The cause of an automatic pause."""
+
+    METERED = "metered"
+    BATTERY = "battery"
+
+    @property
+    def cause(self) -> str:
+        """Return the words that follow "because"."""
+        return "the connection is metered" if self is PauseReason.METERED else "the battery is low"
+
+
+class Conditions(Struct, frozen=True):
+    """What the operating system reports. The defaults stand for a system that reports nothing."""
+
+    is_metered: bool = False
+    battery_percent: float | None = None
+    """The remaining charge, while the computer runs on battery."""
+
+
+class PauseRules(Struct, frozen=True):
+    """When the owner wants the node to pause."""
+
+    on_metered: bool = True
+    below_percent: int = BATTERY_PERCENT
+    """The battery level below which the node pauses; 0 for never."""
+
+    def changed(self, on_metered: bool | None, below_percent: int | None) -> Self:
+        """Return these rules with the values that are not None."""
+        return type(self)(
+            self.on_metered if on_metered is None else on_metered,
+            self.below_percent if below_percent is None else below_percent,
+        )
+
+
+def find_reasons(conditions: Conditions, rules: PauseRules, before: Set[PauseReason]) -> frozenset[PauseReason]:
+    """Return the reasons to pause now, given those of the last look under the same rules."""
+    limit = rules.below_percent + (_HYSTERESIS_PERCENT if PauseReason.BATTERY in before else 0)
+    holds = {
+        PauseReason.METERED: rules.on_metered and conditions.is_metered,
+        PauseReason.BATTERY: conditions.battery_percent is not None and conditions.battery_percent < limit,
+    }
+    return frozenset(reason for reason in PauseReason if holds[reason])
+
+
+def battery_level(supplies: Sequence[Mapping[str, str]]) -> float | None:
+    """Return the percentage left in all batteries together; None unless the computer is known to run on them.
+
+    Each supply is given by its attributes in Linux's sysfs (Documentation/ABI/testing/sysfs-class-power). A charger may
+    have any type but `Battery`, and some USB-C chargers are not listed at all: then the batteries' status decides.
+    """
+    batteries = [one for one in supplies if one.get("type") == "Battery" and one.get("present") != "0"]
+    states = {one.get("status") for one in batteries}
+    has_charger = any(one.get("type") != "Battery" and _number(one, "online") for one in supplies)
+    if has_charger or "Charging" in states or "Discharging" not in states:
+        return None
+    for unit in ("energy", "charge"):  # weighted by size: a small empty battery beside a large full one is no reason
+        pairs = [(_number(one, f"{unit}_now"), _number(one, f"{unit}_full")) for one in batteries]
+        known = [(now, full) for now, full in pairs if now is not None and full]
+        if len(known) == len(batteries):
+            return 100 * sum(now for now, _ in known) / sum(full for _, full in known)
+    levels = [level for one in batteries if (level := _number(one, "capacity")) is not None]
+    return sum(levels) / len(levels) if len(levels) == len(batteries) else None
+
+
+def _number(supply: Mapping[str, str], name: str) -> int | None:
+    return int(text) if (text := supply.get(name, "")).isdecimal() else None
