@@ -165,6 +165,11 @@ def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Su
     """Yield the periodic jobs that the settings ask for."""
     notify = partial(notifications.notify_if_wanted, root, settings)
     yield partial(chores.repeat, notifications.LOOK_S, notify, "no notification on the desktop", logging.WARNING)
+
+    async def alert() -> None:
+        await notifications.alert_if_wanted(root, supervisor.settings)
+
+    yield partial(chores.repeat, notifications.LOOK_S, alert, "no alert was sent", logging.WARNING)
     reconcile = partial(chores.reconcile_unattended, root, SystemClock(), supervisor.is_occupied)
     yield partial(chores.repeat, chores.RECONCILE_LOOK_S, reconcile, "claims are not reconciled now")
     if size := SAMPLE_SIZE if settings.drill is None else settings.drill:

@@ -7,10 +7,13 @@ import shutil
 from datetime import datetime
 from pathlib import Path
 from typing import Annotated, Final, TypeAlias
+from urllib.parse import urlsplit
 
 from msgspec import Meta, Struct
 
 from capsa.api.desktop.passphrase import Place, offered_place, used_place
+from capsa.api.health.alerts import last_failure
+from capsa.api.home.addresses import check_alert_url, check_ntfy_url
 from capsa.api.home.adjustments import adjust_node, ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.router import allow_router
@@ -20,12 +23,20 @@ from capsa.api.members.choices import rename_computer
 from capsa.api.members.network import ask_balance
 from capsa.api.results import moment_if
 from capsa.core.control.adjustments import PAUSE_SECONDS_MAX, Percent
+from capsa.core.health.alerts import Service
 from capsa.core.pause import PauseReason
 from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
 from capsa.errors import NoSpaceError
 
 Size: TypeAlias = Annotated[int, Meta(ge=0, le=SIZE_MAX)]
 _GIGABYTE: Final = 10**9
+
+
+class AlertService(Struct, frozen=True):
+    """The `server` of a secret URL, or None if none is set; and the `failure` of the last delivery, if it failed."""
+
+    server: str | None = None
+    failure: str | None = None
 
 
 class Preferences(Struct, frozen=True):
@@ -50,6 +61,8 @@ class Preferences(Struct, frozen=True):
     pause_on_metered: bool = False
     pause_on_battery: int = 0
     """The battery level in percent below which the node pauses; 0 for never."""
+    ntfy: AlertService = AlertService()
+    healthcheck: AlertService = AlertService()
 
 
 class NewPreferences(Struct, frozen=True):
@@ -61,6 +74,12 @@ class NewPreferences(Struct, frozen=True):
     pause: Annotated[int, Meta(ge=0, le=int(PAUSE_SECONDS_MAX))] | None = None
     pause_on_metered: bool | None = None
     pause_on_battery: Percent | None = None
+    ntfy_url: str | None = None
+    healthcheck_url: str | None = None
+    """Both are secrets, and are never sent back. An empty one is removed."""
+
+    def __repr__(self) -> str:
+        return "NewPreferences()"
 
 
 async def read_preferences(connection: HomeConnection) -> Preferences:
@@ -81,12 +100,20 @@ async def read_preferences(connection: HomeConnection) -> Preferences:
         pause.pause_reason,
         pause.pause_on_metered,
         pause.pause_on_battery,
+        _describe_service(home.root, Service.NTFY, settings.ntfy_url),
+        _describe_service(home.root, Service.HEALTHCHECK, settings.healthcheck_url),
     )
+
+
+def _describe_service(root: Path, service: Service, url: str | None) -> AlertService:
+    return AlertService(urlsplit(url or "").hostname, last_failure(root, service) or None)
 
 
 async def change_preferences(connection: HomeConnection, new: NewPreferences) -> None:
     """Change settings; only the name needs the keys. Raises `UsageError` before anything is changed."""
     limit = new.limit_upload and check_rate_limit(new.limit_upload)
+    ntfy_url = new.ntfy_url and check_ntfy_url(new.ntfy_url)
+    healthcheck_url = new.healthcheck_url and check_alert_url(new.healthcheck_url)
     if new.name is not None:
         await rename_computer(connection, new.name.strip())
     await adjust_node(
@@ -102,10 +129,14 @@ async def change_preferences(connection: HomeConnection, new: NewPreferences) ->
         limit_upload=limit,
         pause_on_metered=new.pause_on_metered,
         pause_on_battery=new.pause_on_battery,
+        ntfy_url=ntfy_url,
+        healthcheck_url=healthcheck_url,
     )
     try:
         write_settings(connection.home.root, settings)
     except NoSpaceError as error:  # just when less space for others is wanted
+        if ntfy_url is not None or healthcheck_url is not None:  # these are only read from the file
+            raise
         raise NoSpaceError(error.message, "The change applies until capsa restarts.") from None
 
 

@@ -1,4 +1,4 @@
-"""Health: the `verdict`, and what shows it: `status`, `figures` for monitoring, `doctor`, and `alarms`.
+"""Health: the `verdict`, and what shows it: `status`, `figures` for monitoring, `doctor`, `alarms` and `alerts`.
 
 These ask the node; `capsa.core.health` judges its replies.
 

@@ -1,4 +1,4 @@
-"""Run the owner's command, or show a notification, when something is wrong for long, and when it is over."""
+"""Run the owner's command, show a notification or send an alert when a problem lasts, and when it is over."""
 
 from __future__ import annotations
 
@@ -15,13 +15,16 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.health.alerts import Destinations, deliver
 from capsa.api.health.notifications import notification
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import watch_node
+from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.status import TROUBLES_FILE, read_troubles, write_troubles
-from capsa.core.health.alarms import Alarm, Problem, judge, unheard
+from capsa.core.health.alarms import RETRY_S, Alarm, Problem, judge, unheard
+from capsa.core.health.alerts import PING, Alert, alert_of, is_all_well
 from capsa.core.health.verdict import Verdict
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
@@ -38,6 +41,7 @@ class Alarms:
 
     _name = "on_problem"
     _file = TROUBLES_FILE
+    _retry_s = RETRY_S
 
     def __init__(self, root: Path, command: Sequence[str], workers: Workers, *, command_s: float = COMMAND_S) -> None:
         """Prepare it; the command is ended after `command_s` seconds."""
@@ -75,7 +79,7 @@ class Alarms:
         for alarm in alarms:  # one after the other, so that there is never more than one command
             if not await self._tell(alarm, verdict):
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
-                self._troubles[alarm.problem] = unheard(trouble, alarm)
+                self._troubles[alarm.problem] = unheard(trouble, alarm, self._retry_s)
         if alarms or self._troubles != before:
             await self._workers.run(Lane.DISK, write_troubles, self._root, dict(self._troubles), self._file)
 
@@ -129,11 +133,39 @@ class DesktopAlarms(Alarms):
         return notification(self._command[0], alarm)
 
 
+class RemoteAlarms(Alarms):
+    """Tells an ntfy topic, whatever the others were told, and pings a healthcheck URL while all is well."""
+
+    _file = "alerted.json"
+    _retry_s = 0.0  # at the next look: a laptop is often offline for a moment
+
+    def __init__(self, root: Path, to: Destinations, workers: Workers) -> None:
+        super().__init__(root, (), workers)
+        self._to = to
+
+    async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
+        await super().look(seen, passed_s, verdict)
+        if verdict is not None and is_all_well(verdict, self._troubles):
+            await self._send(PING)
+
+    async def _tell(self, alarm: Alarm, verdict: Verdict | None) -> bool:
+        return await self._send(alert_of(alarm, Home.open(self._root).name))
+
+    async def _send(self, alert: Alert) -> bool:
+        if alert.service not in self._to.urls:  # an alarm stays unheard, for a topic that is set later
+            return False
+        if failure := await deliver(self._root, self._to, alert, self._workers):
+            _log.warning("%s", failure)
+        return not failure
+
+
 def main() -> None:
     """Look once, as `capsa.api.health.notifications` orders on stdin."""
-    root, program, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str, float])
+    path, to, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str | Destinations, float])
+    root = Path(os.fsdecode(path))
     with closing(ThreadWorkers()) as workers, suppress(CapsaError):  # the node has ended
-        asyncio.run(DesktopAlarms(Path(os.fsdecode(root)), [program], workers).ask_node(passed_s))
+        alarms = DesktopAlarms(root, [to], workers) if isinstance(to, str) else RemoteAlarms(root, to, workers)
+        asyncio.run(alarms.ask_node(passed_s))
 
 
 if __name__ == "__main__":

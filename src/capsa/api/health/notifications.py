@@ -1,4 +1,7 @@
-"""Report problems and events on the desktop: by `notify-send` on Linux, and by `osascript` on macOS."""
+"""Report problems and events on the desktop: by `notify-send` on Linux, and by `osascript` on macOS.
+
+The look for problems runs in a process of its own, and so does the one that sends `alerts`.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.health.alerts import Destinations
 from capsa.api.home.settings import HomeSettings
 from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.web.endpoint import was_opened_here
@@ -40,6 +44,12 @@ async def notify_if_wanted(root: Path, settings: HomeSettings) -> None:
         await look_in_process(root, program, LOOK_S)
 
 
+async def alert_if_wanted(root: Path, settings: HomeSettings) -> None:
+    """Look for problems, and tell the ntfy topic or ping the healthcheck URL."""
+    if (to := Destinations.of(settings)).urls:
+        await look_in_process(root, to, LOOK_S)
+
+
 async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
     """Show an entry of the event log, if notifications are wanted. A failure is only logged."""
     try:
@@ -56,9 +66,12 @@ async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
         _log.warning("no notification on the desktop: %r", error)
 
 
-async def look_in_process(root: Path, program: str, passed_s: float) -> None:
-    """Look once, in a process of its own: the verdict reads the catalog, and an idle node is to stay small."""
-    order = msgspec.json.encode((os.fsencode(root), program, passed_s))
+async def look_in_process(root: Path, to: str | Destinations, passed_s: float) -> None:
+    """Look once, in a process of its own: the verdict reads the catalog, and an idle node is to stay small.
+
+    Alarms go `to` a program that shows notifications, or to the URLs of alerts.
+    """
+    order = msgspec.json.encode((os.fsencode(root), to, passed_s))
     process = await start_python(order, "-m", "capsa.api.health.alarms")
     try:
         await read_result(process, LOOK_S)

@@ -15,6 +15,7 @@ from msgspec import Struct
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.backup.overlaps import check_overlaps
 from capsa.api.drill.record import read_drills
+from capsa.api.health.alerts import check_alerts
 from capsa.api.health.backups import check_backups, check_other_backups
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
@@ -150,6 +151,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_late_backups(home.root) + check_restores(home.root) + check_file_warnings(home.root)
     findings += await check_overlaps(connection, patience)
+    findings += check_alerts(home.root)
     findings += check_drills(drills := read_drills(home.root))
     findings += watch.findings() if (watch := read_watch(home.root)) else []
     peers = await ask_peers(link) if status.suspect or status.gone else ()

@@ -29,6 +29,8 @@ _NEGATIONS: Final = (NOWHERE, "no", "off", "false", "never", "nothing", "nowhere
 _PORT_LIKE: Final = 1000
 """From here on the last part of an IPv6 address may be a port that was put behind one."""
 HTTP_PORT: Final = 4748
+_ALERT_URL: Final = re.compile(r"[!-~]{1,2000}")
+_TOPIC: Final = re.compile(r"[-_A-Za-z0-9]{1,64}")
 S3_PORT: Final = 4750
 DAV_PORT: Final = 4751
 OFF: Final = "off"
@@ -55,6 +57,29 @@ def peer_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
 def advertised_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
     """Return the URLs to tell others in place of those listened on, none for `none`; `UsageError`."""
     return peer_addresses(_alone(urls, what), what)
+
+
+def check_alert_url(text: str) -> str:
+    """Return an http(s) URL to send alerts to, or nothing for none. The `UsageError` does not repeat this secret."""
+    url = text.strip()
+    try:
+        parts = urlsplit(url)
+        is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and not parts.fragment
+    except ValueError:
+        is_valid = False
+    if url and not (is_valid and _ALERT_URL.fullmatch(url)):
+        raise UsageError(
+            "This is not an http:// or https:// URL.", "Copy the whole URL, and percent-encode special characters."
+        )
+    return url
+
+
+def check_ntfy_url(text: str) -> str:
+    """Return the URL of an ntfy topic, as `check_alert_url` does. A topic's name alone means the public server."""
+    url = check_alert_url(f"https://ntfy.sh/{text.strip()}" if _TOPIC.fullmatch(text.strip()) else text)
+    if url and not _TOPIC.fullmatch(urlsplit(url).path.rpartition("/")[2]):
+        raise UsageError("This URL does not end with the name of a topic.", "Write it like https://ntfy.sh/TOPIC.")
+    return url
 
 
 def check_public_host(text: str) -> str:

@@ -20,7 +20,9 @@ from capsa.api.home.addresses import (
     NOWHERE,
     S3_PORT,
     advertised_addresses,
+    check_alert_url,
     check_http,
+    check_ntfy_url,
     check_public_host,
     listen_addresses,
     peer_addresses,
@@ -70,6 +72,7 @@ _REPAIR_SECONDS: Final = (1, 3650 * 86400)
 _BIN_DAYS: Final = (1, 3650)
 _LOG_SIZES: Final = (10_000, 10**9)
 _LOG_FILES: Final = (2, 100)
+SECRET_SETTINGS: Final = ("ntfy_url", "healthcheck_url")
 LOG_FORMATS: Final = ("text", "json")
 _HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
 
@@ -156,6 +159,8 @@ ABOUT: Final = {
         '"/etc/capsa/ca.pem"',
     ),
     "on_problem": ("command to run when a problem begins, and when it is resolved", '["/home/ann/bin/tell-me"]'),
+    "ntfy_url": ("secret URL of an ntfy topic that is notified of problems", '"https://ntfy.sh/TOPIC"'),
+    "healthcheck_url": ("secret URL that is pinged every 15 minutes while all is well", '"https://hc-ping.com/UUID"'),
     "notify": ("whether problems are shown on the desktop; by default once 'capsa web' was used", "false"),
     "passphrase_file": ("file with the passphrase, for scheduled backups and drills", '"/media/key/passphrase"'),
     "drill": ("limit on the data that the monthly drill (test restore) fetches; 0 means no drill", '"200MB"'),
@@ -227,6 +232,12 @@ class HomeSettings(Struct, frozen=True):
     store_requests: int | None = None
     pause_on_metered: bool | None = None
     pause_on_battery: int | None = None
+    ntfy_url: str | None = None
+    healthcheck_url: str | None = None
+
+    def __repr__(self) -> str:
+        shown = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name not in SECRET_SETTINGS)
+        return f"HomeSettings({', '.join(shown)})"
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -395,6 +406,8 @@ def _hint_on(text: str, error: str) -> str:
     value = value.strip(_WORD_QUOTES)
     if not value or value[0] in "\"'[{":
         return ""
+    if name.strip() in SECRET_SETTINGS or re.search("https?:", line):  # even under a misspelt name, a URL may be secret
+        return 'Write this setting as name = "value", with straight quotes.'
     return f'Write text and sizes in straight quotes: {name.strip()} = "{value}".'
 
 
@@ -457,6 +470,8 @@ class _Setting(Struct, frozen=True):
             "tls_key": self._file,
             "tls_authorities": self._file,
             "on_problem": lambda: parse_command(value, path),
+            "ntfy_url": lambda: self._checked(check_ntfy_url),
+            "healthcheck_url": lambda: self._checked(check_alert_url),
             "notify": self._switch,
             "drill": self._drill,
             "passphrase_file": lambda: "" if value == "" else self._file(),

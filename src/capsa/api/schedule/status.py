@@ -3,7 +3,8 @@
 kept.json       the last runs of the folders that `capsa.toml` names
 settings.json   the record of these folders that this computer stored in the network last
 backups.json    the folders of the owner's other computers, as they were when the keys were open last
-problems.json   what is wrong, and whether `on_problem` was told; notified.json has the same for the desktop
+problems.json   what is wrong, and whether `on_problem` was told; notified.json has the same for the desktop,
+                and alerted.json for the ntfy topic
 requests/       an empty file for each folder that the owner wants backed up now
 watches/        a file for each running `put --watch`, locked for as long as it runs
 """

@@ -47,6 +47,11 @@ class Supervisor:
         self._clock = clock
         self._scheduler: Scheduler | None = None
 
+    @property
+    def settings(self) -> HomeSettings:
+        """Return the last valid settings in `capsa.toml`."""
+        return self._settings
+
     def is_backing_up(self) -> bool:
         """Whether a folder is being stored just now."""
         return self._scheduler is not None and bool(self._scheduler.running)

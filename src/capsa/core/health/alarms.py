@@ -12,6 +12,7 @@ from msgspec.structs import replace
 _HOUR: Final = 3600.0
 _DAY: Final = 24 * _HOUR
 AGAIN_S: Final = 7 * _DAY
+RETRY_S: Final = _DAY
 _OVER_S: Final = _HOUR
 """How long a problem that was told must be gone, while the node runs, to be over."""
 _FORGOTTEN_S: Final = 600.0
@@ -122,8 +123,8 @@ def _is_to_be_told(problem: Problem, trouble: Trouble, now: float) -> bool:
     return now - trouble.since >= lasting_s and trouble.ran_s >= ran_s
 
 
-def unheard(trouble: Trouble, alarm: Alarm) -> Trouble:
-    """Return a trouble of which the owner could not be told just now: that is tried again after a day."""
+def unheard(trouble: Trouble, alarm: Alarm, retry_s: float = RETRY_S) -> Trouble:
+    """Return a trouble of which the owner could not be told just now: that is tried again after `retry_s`."""
     if alarm.event is AlarmEvent.OVER:
-        return replace(trouble, gone_s=_OVER_S - _DAY)
-    return replace(trouble, told=trouble.told - AGAIN_S + _DAY, heard=alarm.event is not AlarmEvent.BEGAN)
+        return replace(trouble, gone_s=_OVER_S - retry_s)
+    return replace(trouble, told=trouble.told - AGAIN_S + retry_s, heard=alarm.event is not AlarmEvent.BEGAN)

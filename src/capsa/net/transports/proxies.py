@@ -68,7 +68,7 @@ async def connect_to_web(url: Url, receiver: Receiver, tls: ssl.SSLContext | Non
     proxy = proxy_for(url)
     if proxy is None:
         return await connect_to(url, receiver, tls)
-    return await connect_to(url, receiver, tls, tunnel=await _open_tunnel(url, proxy))
+    return await connect_to(url, receiver, tls, tunnel=await open_tunnel(url, proxy))
 
 
 def explain_status(status: str) -> tuple[str, str]:
@@ -87,7 +87,7 @@ def explain_status(status: str) -> tuple[str, str]:
     return f"the web server there refused, with status {status}", "Check the address, and the proxy's settings."
 
 
-async def _open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
+async def open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
     """Return a socket whose other end is the host and port of the URL."""
     try:
         tunnel = await _connect(proxy)

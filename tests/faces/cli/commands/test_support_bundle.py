@@ -57,6 +57,7 @@ def test_no_secret_and_no_name_is_in_any_file(capsa: Capsa, tmp_path: Path, monk
     (home.root / "capsa.toml").write_text(
         f'log_file = "{log}"\nzone = "{PEOPLE[1]}"\npeers = ["tcp://zebulons-laptop.example.net:4747"]\n'
         'on_problem = ["curl", "--user", "ann:letters", "-d", "+491701234567"]\n'
+        'ntfy_url = "http://127.0.0.1:9/letters"\nhealthcheck_url = "http://127.0.0.1:9/photos"\n'
         '[[keep]]\nfolder = "/photos"\nkey = "letters"\nexclude = ["letters"]\n'
     )
 
@@ -74,6 +75,7 @@ def test_no_secret_and_no_name_is_in_any_file(capsa: Capsa, tmp_path: Path, monk
         )
         assert str(tmp_path).lower().encode() not in text, name
     assert not any(word in files["settings.json"] for word in (b"curl", b"letters", b"photos", b"4917"))
+    assert json.loads(files["settings.json"]).items() >= {("ntfy_url", "***"), ("healthcheck_url", "***")}
     assert b"No space left on device" in files["log.txt"]
     assert json.loads(files["doctor.json"]) and json.loads(files["status.json"])["status"]["admitted"]
     assert all(name in files["README.txt"].decode() for name in files if name != "README.txt")

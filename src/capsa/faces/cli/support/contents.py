@@ -33,7 +33,7 @@ from capsa.api.home.node_status import (
     ask_transfers,
     ask_unfinished,
 )
-from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.home.settings import SECRET_SETTINGS, HomeSettings, read_settings
 from capsa.errors import CapsaError
 from capsa.faces.cli.exits import as_capsa_error
 from capsa.faces.cli.support.masks import HIDDEN, Masker, vocabulary
@@ -160,7 +160,9 @@ def _shown(settings: HomeSettings) -> dict[str, object]:
     """Return the settings that are set, without what may be a password in a command, or names of places."""
     shown = {name: value for name, value in asdict(settings).items() if value is not None}
     shown |= {
-        name: HIDDEN for name in ("on_problem", "store", "store_endpoint", "store_credentials") if shown.get(name)
+        name: HIDDEN
+        for name in ("on_problem", "store", "store_endpoint", "store_credentials", *SECRET_SETTINGS)
+        if shown.get(name)
     }
     if settings.keep:
         shown["keep"] = [replace(rule, folder=HIDDEN, key=HIDDEN, exclude=()) for rule in settings.keep]

@@ -10,6 +10,7 @@ from typing import Final
 
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import phrase_of
+from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.view.access_keys import AccessKeys
 from capsa.api.web.endpoint import read_token
@@ -35,6 +36,8 @@ def secrets_of(home: Home) -> list[bytes]:
     found += _forms(_read(lambda: read_token(home.root).encode()))
     with suppress(CapsaError):
         found += [key.secret.encode() for key in AccessKeys(home.root).all()]
+    settings = settings_or_defaults(home.root)
+    found += [url.encode() for url in (settings.ntfy_url, settings.healthcheck_url) if url]
     found += _forms(os.environ.get(VARIABLE, "").encode())
     return [each for each in found if len(each) >= _LENGTH_MIN]
 

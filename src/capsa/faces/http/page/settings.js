@@ -1,7 +1,7 @@
 // The settings of this computer, and the number of the owner's copies. Each holds at once.
 
 import { call } from "./api.js";
-import { askForm, button, empty, field, h, keepShowing, notifyProblem } from "./dom.js";
+import { askForm, button, empty, field, h, keepShowing, notify, notifyProblem } from "./dom.js";
 import { follow } from "./events.js";
 import { allowUnattended, changePassphrase, removePassphrase } from "./passphrase.js";
 import { letPhoneIn } from "./phones.js";
@@ -33,7 +33,7 @@ export async function show(_place, main) {
   }
   return keepShowing(main, EVERY_MS, async () => {
     const [now, copies, router, { keys }] = await Promise.all(["/settings", "/settings/copies", "/router", "/settings/keys"].map((path) => call("GET", path)));
-    return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), automaticPause(now), computer(now),
+    return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), automaticPause(now), alerts(now), computer(now),
       group("Access keys", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
         row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))));
   });
@@ -61,6 +61,22 @@ const automaticPause = ({ pause_reason: reason, pause_on_metered: metered, pause
     act(metered ? "Do not pause" : "Pause", () => change({ pause_on_metered: !metered }), { "aria-label": `${metered ? "Do not pause" : "Pause"} on a metered connection` })),
   single("Low battery", percent ? `Backups and copies pause below ${percent} % while no charger is connected.` : "Backups and copies continue on a low battery.", "Enter 0 to never pause, or 100 to pause whenever the computer runs on battery.",
     "Pause below this percentage", { type: "number", min: 0, max: 100, value: percent }, (value) => change({ pause_on_battery: Number(value) })));
+
+const alerts = ({ ntfy, healthcheck }) => group("Alerts",
+  alertRow("ntfy", ntfy, "ntfy topic", "Sends a push notification when a problem lasts, and when it is over.",
+    "Subscribe to a topic in the ntfy app, and enter its URL here. Choose a name that nobody can guess. Alerts name this computer and the kind of problem, but no files or folders.", "https://ntfy.sh/…"),
+  alertRow("healthcheck", healthcheck, "Healthcheck URL", "Is pinged every 15 minutes while all is well, so that you notice a dead computer.",
+    "Create a check at healthchecks.io or a similar service, and enter its ping URL here. The service warns you when the pings stop. For a laptop, give the check a period of several days.", "https://hc-ping.com/…"));
+
+// The URL is a secret: the node tells only its server, so the field always begins empty.
+function alertRow(service, { server, failure }, name, text, about, placeholder) {
+  const save = (url) => change({ [`${service}_url`]: url });
+  const ask = () => askForm(name, "Save", ({ url }) => save(url), h("p", {}, about), field("url", "URL", { required: true, autofocus: true, spellcheck: "false", placeholder }));
+  const test = () => call("POST", "/settings/alerts/test", { service }).then(() => notify(`${server} has accepted the test.`));
+  const labelled = (label, work, look) => act(label, work, { look, "aria-label": `${label} ${name}` });
+  return row(name, h("div", {}, h("p", { class: "quiet" }, `${server ? `At ${server}.` : "Not set."} ${text}`), failure && h("p", { class: "warn" }, failure)),
+    server && labelled("Remove", () => save(""), "plain"), server && act("Send a test", test, { "aria-label": `Send a test to the ${name}` }), labelled(server ? "Change …" : "Set …", ask));
+}
 
 const computer = ({ name, passphrase, place }) => group("This computer",
   single("Name", name, "All members see it.", "Name of this computer", { value: name, maxlength: 64 }, (value) => change({ name: value })),

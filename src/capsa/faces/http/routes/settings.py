@@ -10,10 +10,12 @@ from msgspec.structs import asdict
 
 from capsa.api.desktop.passphrase import Place, allow_unattended, forbid_unattended, replace_passphrase
 from capsa.api.desktop.preferences import NewPreferences, Preferences, change_preferences, read_preferences
+from capsa.api.health.alerts import send_test
 from capsa.api.members.choices import CopyPolicy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
 from capsa.api.web.endpoint import saved_address
 from capsa.core.access import KeyFacts, Right
+from capsa.core.health.alerts import Service
 from capsa.errors import UsageError
 from capsa.faces.http.operations import Call, Confidential, Routes
 
@@ -26,6 +28,12 @@ class CopyNumber(Struct, frozen=True):
     """On how many other computers each file is kept."""
 
     copies: int
+
+
+class AlertTest(Struct, frozen=True):
+    """The service that is to get a test."""
+
+    service: Service
 
 
 class NewPassphrase(Confidential, frozen=True):
@@ -79,6 +87,13 @@ async def change_settings(call: Call, body: NewPreferences) -> Preferences:
     """Change some of them."""
     await change_preferences(await call.connection(keys=body.name is not None), body)
     return await get_settings(call)
+
+
+@routes.add("POST", f"{_SETTINGS}/alerts/test", local=True)
+async def send_test_alert(call: Call, body: AlertTest) -> None:
+    """Send a test to the ntfy topic, or a ping to the healthcheck URL."""
+    connection = await call.connection(keys=False)
+    await send_test(connection.home, body.service, connection.workers)
 
 
 @routes.add("GET", f"{_SETTINGS}/copies")

@@ -1,0 +1,96 @@
+"""Deliver alerts to an ntfy topic and pings to a healthcheck URL, and remember the failures for `status`."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Self
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
+from capsa.core.health.alerts import Alert, Service, judge_answer, trial_of
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.errors import CapsaError, UnreachableError, UsageError
+from capsa.net.tls import TlsFiles
+from capsa.runtime import Lane, Workers
+from capsa.stores.ownership import write_file
+
+ANSWER_S: Final = 20.0
+_REMEDY: Final = "Check the address under Settings in the web UI, and send a test there."
+_log = logging.getLogger(__name__)
+
+
+class Destinations(Struct, frozen=True):
+    """The secret URL of each service that is set, and the certificates to trust."""
+
+    urls: dict[Service, str]
+    tls: TlsFiles
+
+    def __repr__(self) -> str:
+        return "Destinations()"
+
+    @classmethod
+    def of(cls, settings: HomeSettings) -> Self:
+        urls = {Service.NTFY: settings.ntfy_url, Service.HEALTHCHECK: settings.healthcheck_url}
+        return cls({service: url for service, url in urls.items() if url}, settings.tls)
+
+
+async def deliver(root: Path, to: Destinations, alert: Alert, workers: Workers) -> str:
+    """Send an alert to a service that is set, and record the outcome. Return a sentence on the failure, or nothing."""
+    from capsa.net.webhook import call_webhook  # here, since few homes send alerts
+
+    url = to.urls[alert.service]
+    try:
+        answer = await call_webhook(url, alert.headers, alert.body.encode(), tls=to.tls, seconds=ANSWER_S)
+        reason = judge_answer(alert.service, *answer)
+    except CapsaError as error:
+        reason = error.message.rstrip(".")
+    failure = reason and f"The last message to {alert.service.noun} was not delivered: {reason}."
+    await workers.run(Lane.DISK, _record, _file_of(root, alert.service), url, failure)
+    return failure
+
+
+async def send_test(home: Home, service: Service, workers: Workers) -> None:
+    """Send a test. Raises `UsageError` if the service is not set, and `UnreachableError` if it does not accept it."""
+    to = Destinations.of(read_settings(home.root))
+    if service not in to.urls:
+        raise UsageError(f"A test cannot be sent, because {service.noun} is not set.")
+    if failure := await deliver(home.root, to, trial_of(service, home.name), workers):
+        raise UnreachableError(failure, "Check the address.")
+
+
+def last_failure(root: Path, service: Service) -> str:
+    """Return why the last delivery to a service failed; nothing if it did not, or if its URL has changed since."""
+    with suppress(OSError):
+        digest, _, failure = _file_of(root, service).read_text("utf-8", "replace").partition("\n")
+        url = Destinations.of(settings_or_defaults(root)).urls.get(service)
+        return failure if url and digest == _digest(url) else ""
+    return ""
+
+
+def check_alerts(root: Path) -> list[Finding]:
+    """Report the services that the owner relies on in vain."""
+    failures = (last_failure(root, service) for service in Service)
+    return [Finding("alerts", Level.WARNING, failure, _REMEDY) for failure in failures if failure]
+
+
+def _record(path: Path, url: str, failure: str) -> None:
+    try:
+        if failure:
+            write_file(path, f"{_digest(url)}\n{failure}".encode())
+        else:
+            path.unlink(missing_ok=True)
+    except OSError as error:
+        _log.warning("%s cannot be written: %s", path.name, error.strerror)
+
+
+def _file_of(root: Path, service: Service) -> Path:
+    return root / f"{service}-failure.txt"
+
+
+def _digest(url: str) -> str:
+    return blake3(url.encode()).hexdigest()[:8]
