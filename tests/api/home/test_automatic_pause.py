@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from capsa import AsyncClient
+from capsa import AsyncClient, create_home
 from capsa.api.desktop.backups import add_backup
 from capsa.api.desktop.preferences import NewPreferences, change_preferences, read_preferences
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import connect_home
 from capsa.api.home.node_status import ask_transfers
 from capsa.api.home.settings import read_settings
+from capsa.api.node_runner import run_home
+from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.status import KeptRecords, write_records
 from capsa.core.health.alarms import Problem
 from capsa.core.pause import Conditions
@@ -22,8 +27,9 @@ from capsa.errors import RefusedError
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_handlers import PeerHandlers
+from capsa.node.targets.keeper import TargetKeeper
 from tests.api.home.test_adjustments import adjust, complete
-from tests.machines import METERED, Laptop
+from tests.machines import METERED, Laptop, battery, write_supplies
 from tests.node.network import live, noise, until, write
 
 pytestmark = pytest.mark.gate
@@ -161,3 +167,30 @@ async def test_the_rules_change_at_once_and_an_overdue_backup_is_still_a_problem
             await change_preferences(bob, NewPreferences(pause_on_metered=False, pause_on_battery=0))
             assert (await read_preferences(bob)).pause_reason is None
     assert (read_settings(root).pause_on_metered, read_settings(root).pause_on_battery) == (False, 0)
+
+
+@pytest.mark.parametrize(("setting", "waits"), [("", True), ('pause_on_battery = "5%"', False)])
+async def test_a_node_knows_the_battery_before_its_first_scheduled_backup(tmp_path, monkeypatch, setting, waits):
+    asked = asyncio.get_running_loop().create_future()
+
+    async def run(scheduler):
+        asked.set_result(scheduler._has_to_wait("photos"))
+
+    monkeypatch.setattr(Scheduler, "run", run)
+    monkeypatch.setenv("SYSFS_PATH", str(write_supplies(tmp_path / "sys", BAT0=battery(10))))
+    create_home(root := tmp_path / "ann", copies=0)
+    (root / "capsa.toml").write_text(f'listen = []\n{setting}\n[[keep]]\nfolder = "{tmp_path}/photos"\n')
+    async with asyncio.TaskGroup() as tasks:
+        node = tasks.create_task(run_home(root, read_settings(root), lambda _: None))
+        assert await asked == waits
+        node.cancel()
+
+
+@pytest.mark.parametrize(
+    ("is_bucket", "reason", "updates"), [(True, "metered", 0), (True, None, 1), (False, "metered", 1)]
+)
+async def test_a_bucket_is_not_updated_during_the_pause_but_a_disk_is(is_bucket, reason, updates):
+    keeper = Mock(work=AsyncMock(), _pause=SimpleNamespace(reason=reason), _is_current=lambda record: False)
+    keeper._clock.now.return_value = keeper.registry.get.return_value.upkeep = 0
+    await TargetKeeper._catch_up(keeper, Mock(address=Mock(is_bucket=is_bucket), locate=AsyncMock(), rests_until=0))
+    assert keeper.work.await_count == updates

@@ -60,6 +60,7 @@ class TargetKeeper(Component, TaskOwner):
         self.places = places
         self._context = context
         self._members = peers.members
+        self._pause = replication.pause
         self._inheritance_search = replication.inheritance_search
         self.recovery = TargetRecovery(context, peers, replication.releases, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
@@ -265,6 +266,8 @@ class TargetKeeper(Component, TaskOwner):
 
     async def _catch_up(self, site: Site) -> None:
         """Update a target that is behind: at once if its disk was just plugged in, else after a rest."""
+        if site.address.is_bucket and self._pause.reason is not None:  # a disk may be plugged in for minutes only
+            return
         with suppress(CapsaError):  # the status shows it
             record = self.registry.get(site.id)
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
