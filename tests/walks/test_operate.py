@@ -33,4 +33,4 @@ def test_ann_looks_after_a_network_that_two_members_leave(tmp_path):
 def test_the_settings_for_alerts_are_understood(tmp_path):
     (tmp_path / SETTINGS_FILE).write_text(example("alerts"))
     settings = read_settings(tmp_path)
-    assert settings.on_problem
+    assert settings.ntfy_url and settings.healthcheck_url and settings.on_problem
