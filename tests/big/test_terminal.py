@@ -24,7 +24,7 @@ FILM_SIZE = 300_000_000
 """Enough to look at while it is on its way: seconds."""
 PHOTOS = 300
 SECONDS = r"\d+\.\d s"
-COPIED = f"300 MB in {SECONDS}, 3 copies"
+COPIED = f"300 MB in {SECONDS}, 2 remote copies"
 NARROW = 40
 GATE = "read _ < gate; cat > got"
 """What takes the bytes of a get once it is let: until then they are on their way."""
@@ -93,9 +93,11 @@ def test_files_go_in_and_come_out(network: Network, room: Path, environment: dic
         assert matches(window.end(), rf"{key}: {COPIED}")
 
         told = window.run(f"capsa put -r photos --as p{key}").told
-        assert re.fullmatch(rf"{PHOTOS} files: {PHOTOS} new; [\d.]+ MB in {SECONDS}, 3 copies", told[-1])
+        assert re.fullmatch(rf"{PHOTOS} files: {PHOTOS} new; [\d.]+ MB in {SECONDS}, 2 remote copies", told[-1])
         assert len(told) == PHOTOS + 1
-        assert matches(window.run(f"capsa put -r photos --as p{key}"), f"{PHOTOS} files: {PHOTOS} unchanged; 3 copies")
+        assert matches(
+            window.run(f"capsa put -r photos --as p{key}"), f"{PHOTOS} files: {PHOTOS} unchanged; 2 remote copies"
+        )
 
         told = window.run(f"capsa get -r p{key} -o back").told
         assert len(told) == PHOTOS + 1
@@ -133,15 +135,15 @@ def test_top_fills_the_screen_and_gives_it_back(network: Network, room: Path, en
 def test_what_is_told_of_the_network_and_of_a_file(network: Network, room: Path, environment: dict[str, str]) -> None:
     (room / "sea.jpg").write_bytes(os.urandom(2_000_000))
     with Window(room, network.ann, environment) as window:
-        assert matches(window.run("capsa put sea.jpg --new-version"), rf"sea.jpg: 2.0 MB in {SECONDS}, 3 copies")
+        assert matches(window.run("capsa put sea.jpg --new-version"), rf"sea.jpg: 2.0 MB in {SECONDS}, 2 remote copies")
         told = whole(window.run("capsa peers")).told
         assert [line.split()[0] for line in told[::2]] == ["Ann", "Ben", "Cleo", "Eve"]
         assert whole(window.run("capsa status")).told[0].startswith("ok: ")
         assert " 2.0 MB  " in whole(window.run("capsa ls sea"))
         told = whole(window.run("capsa info sea.jpg")).told
         assert told[0] == "sea.jpg"
-        assert told[2] == "  3 blocks, each in 3 copies or more; 3 wanted"
-        assert whole(window.run("capsa history sea.jpg")).told[0].endswith("  3 of 3 copies  current")
+        assert told[2] == "  3 blocks, 2 remote copies"
+        assert whole(window.run("capsa history sea.jpg")).told[0].endswith("  2 remote copies  current")
         sight = whole(window.run("capsa doctor"))
         assert sight.told[-2] == "Nothing is wrong."
         assert is_painted(sight) is (not environment)
@@ -211,7 +213,7 @@ def test_a_terminal_that_cannot_draw(network: Network, room: Path, prefix: str) 
     (room / "sea.jpg").write_bytes(os.urandom(2_000_000))
     with Window(room, network.ann, {}) as window:
         sight = window.run(f"{prefix}capsa put sea.jpg --as {len(prefix)}.jpg")
-        assert matches(sight, rf"{len(prefix)}.jpg: 2.0 MB in {SECONDS}, 3 copies")
+        assert matches(sight, rf"{len(prefix)}.jpg: 2.0 MB in {SECONDS}, 2 remote copies")
         told = whole(window.run(f"{prefix}capsa top")).told
         assert told[0].startswith("capsa top  Ann ")
         assert "q quits" not in told[-1]

@@ -42,6 +42,11 @@ class Copies(Struct, frozen=True):
         return self.durable >= self.wanted
 
 
+def remote_copies(copies: Copies | VersionCopies, *, local: bool) -> Copies:
+    """Return the copies on other computers, as `--copies` counts them; `local`: the numbers include a local copy."""
+    return Copies(max(0, copies.durable - local), max(0, copies.wanted - local), copies.offline)
+
+
 class File(Struct, frozen=True):
     """A stored file, link or empty folder, in one version.
 

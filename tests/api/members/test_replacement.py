@@ -181,7 +181,7 @@ async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_nev
         assert (stored.code, "probably revoked" in stored.stderr) == (4, True)
         put = [sys.executable, "-m", "capsa", "--home", ann.home.root, "put", tmp_path / "late" / "note"]
         shown = await asyncio.to_thread(subprocess.run, put, capture_output=True, text=True, check=False)
-        assert "members refuse the others" in shown.stdout
+        assert "members refuse the missing copies" in shown.stdout
         findings, _ = await check_network(ann.home.root, DiskFacts(10**12, 10**12))
         assert not {"peers", "roads"} & {finding.name for finding in findings}
         health = await ask_health(ann)

@@ -12,7 +12,7 @@ from capsa.api.backup.scan_cache import CachedScan, ScanCache
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
-from capsa.api.results import Copies
+from capsa.api.results import Copies, remote_copies
 from capsa.api.targets.listing import ask_sole_targets
 from capsa.client.changes.additions import FolderState, find_added, read_state
 from capsa.client.copies.counts import each_copies
@@ -40,6 +40,8 @@ class Unchanged(Struct):
     """The bytes of those that have no local copy."""
     copies: Copies | None = None
     """The copies of the worst one."""
+    remote_copies: Copies | None = None
+    """The same without the local copy."""
 
 
 def worst_copies(one: Copies | None, other: Copies) -> Copies:
@@ -115,7 +117,7 @@ class FolderChanges:
             unchanged.copies, unchanged.remote = Copies(1, wanted), 0 if local_copy else unchanged.size
             return unchanged
         if local_copy and not (is_troubled or self._cached.has_remote):
-            unchanged.copies = Copies(wanted, wanted)
+            unchanged.copies, unchanged.remote_copies = Copies(wanted, wanted), Copies(wanted - 1, wanted - 1)
             return unchanged
         contents, home = await connection.contents(), connection.home.node
         async for one in each_copies(connection.link, contents, rule.key + SEPARATOR, home=home, prove=False):
@@ -127,6 +129,7 @@ class FolderChanges:
                 return Unchanged()
             unchanged.remote += one.version.size if one.offloaded else 0
             unchanged.copies = worst_copies(unchanged.copies, Copies(one.durable, one.wanted, one.offline))
+            unchanged.remote_copies = worst_copies(unchanged.remote_copies, remote_copies(one, local=not one.offloaded))
         return unchanged
 
     async def note_stored(self) -> None:

@@ -16,7 +16,7 @@ from capsa.api.backup.run import name_holders
 from capsa.api.backup.sources import sources_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import portable
-from capsa.api.results import Copies, FailedFile, SkippedFile
+from capsa.api.results import Copies, FailedFile, SkippedFile, remote_copies
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
@@ -68,6 +68,7 @@ async def import_folder(connection: HomeConnection, order: BackupOrder, time: in
         done.sent += draft.new_bytes
         if done.copies is None or draft.claim.durable < done.copies.durable:
             done.copies = Copies(draft.claim.durable, Redundancy(draft.policy.copies).wanted, 0)
+            done.remote_copies = remote_copies(done.copies, local=True)
     if done.failed:
         await files.recorder.signer.give_up([entry.claim for entry in entries])
         raise CapsaError(f"{rule.key} was not imported: not everything could be read.", "Fix that, or exclude it.")

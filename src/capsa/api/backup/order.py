@@ -139,6 +139,8 @@ class BackupSummary(Struct):
     """The id of the target that was named."""
     alone: bool = False
     """Whether the network has no other node. Then a target that has everything is enough."""
+    remote_copies: Copies | None = None
+    """As `copies`, without the local copy."""
 
     @property
     def exit_code(self) -> int:

@@ -12,7 +12,7 @@ from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, Store
 from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import note_place
-from capsa.api.results import FailedFile, RemovedFile
+from capsa.api.results import FailedFile, RemovedFile, remote_copies
 from capsa.client.scan.jobs import PutOptions
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
@@ -29,6 +29,7 @@ async def store_changes(
     unchanged = await changes.check_unchanged(local_copy=options.local_copy)
     summary = BackupSummary(rule.key, rule.folder, files=unchanged.files, remote=unchanged.remote)
     summary.copies = None if order.dry_run else unchanged.copies
+    summary.remote_copies = None if order.dry_run else unchanged.remote_copies
     order.progress(unchanged.size)
     is_single = bool(rule.stdin_from) or not is_folder(rule.folder)
     async for result in put_sources(
@@ -78,6 +79,7 @@ def _count(summary: BackupSummary, result: PutResult) -> None:
         summary.sent += result.new_bytes
         summary.remote += 0 if result.local else result.size
         summary.copies = worst_copies(summary.copies, result.copies)
+        summary.remote_copies = worst_copies(summary.remote_copies, remote_copies(result.copies, local=result.local))
     elif isinstance(result, PlannedFile):
         summary.files += 1
         summary.sent += result.size * (result.what != "unchanged")

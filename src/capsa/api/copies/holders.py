@@ -6,7 +6,6 @@ from collections import Counter
 from datetime import datetime
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from capsa.api.catalog.lookup import find_version
 from capsa.api.home.connection import HomeConnection
@@ -17,7 +16,7 @@ from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.verification import count_holdings, find_copies, find_holdings
 from capsa.core.files.names import Spellings, spellings
 from capsa.core.health.targets import has_version
-from capsa.core.ids import format_id
+from capsa.core.ids import NodeId, format_id
 from capsa.core.text.times import moment
 
 
@@ -77,10 +76,11 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
     holdings, own = await find_holdings(link, found), found.dot.device == home
     [recorded] = await ask_copies(link, [found], home=home, prove=own)
     now, peers = connection.clock.now(), {line.node: line for line in await ask_peers(link)}
+    roster = await connection.roster()  # a node that does not listen is not among its own peers
 
     def holder(node: bytes, name: str, blocks: int | None, known: datetime | None) -> Holder:
         peer = peers.get(node)
-        name, zone = (name or peer.name, peer.zone) if peer else (name, "")
+        name, zone = (name or peer.name, peer.zone) if peer else (name or roster.device_name(NodeId(node)), "")
         return Holder(format_id(node), name, zone, node == home, blocks, known)
 
     held = holdings.holders - Counter({home: holdings.on_targets})
@@ -100,9 +100,5 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
 async def find_holders(connection: HomeConnection, key: str, version: str | None) -> Holders:
     """Return the holders that `prove_file` finds."""
     proof = await prove_file(connection, spellings(key), version)
-    # A node that does not listen is not among its own peers.
-    home = connection.home
-    name = (await connection.roster()).new_name(home.owner, home.node) or home.name
-    proven = [replace(one, name=name or one.name) if one.here else one for one in proof.proven]
-    proven.sort(key=lambda one: (not one.here, -(one.blocks or 0), one.name))
+    proven = sorted(proof.proven, key=lambda one: (not one.here, -(one.blocks or 0), one.name))
     return Holders(proof.copies.version.key, proof.blocks, (*proven, *proof.silent))

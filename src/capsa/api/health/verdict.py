@@ -10,7 +10,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.backup.overlaps import check_overlaps
@@ -33,12 +33,13 @@ from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
 from capsa.core.catalog.heads import Head
 from capsa.core.control.claims import BinShare, BinShares, DescribeBin
+from capsa.core.control.status import Balance, BalanceLine, BalanceReply
 from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
-from capsa.core.health.files import FileFacts, Safety, targets_to_check, weigh
+from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check, weigh
 from capsa.core.health.targets import check_targets
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
 from capsa.core.text.times import moment
@@ -170,6 +171,8 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
         targets,
         pause_reason=pause.pause_reason,
     )
+    if status.blocks and judge_files(facts, local_now).safety is Safety.EMPTY:
+        facts = structs.replace(facts, guests=await _find_guests(connection))
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), local_now)
     described = tuple(await describe_targets(connection, targets)) if targets else ()
     return Assessment(verdict, facts, keys, moment_if(drills.passed), described)
@@ -222,6 +225,13 @@ async def _find_binned(connection: HomeConnection) -> BinShare | None:
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
         return next((share for share in shares if share.owner == connection.home.owner), None)
     return None
+
+
+async def _find_guests(connection: HomeConnection) -> tuple[BalanceLine, ...]:
+    """Return the other owners whose data this node holds."""
+    with suppress(DiskError, UnknownKindError):
+        return tuple(line for line in (await connection.link.ask(Balance(), BalanceReply)).owners if line.kept_for)
+    return ()
 
 
 def _guess_summary(

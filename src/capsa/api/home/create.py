@@ -6,9 +6,11 @@
 from __future__ import annotations
 
 import asyncio
+import getpass
 import os
 import shutil
-from collections.abc import AsyncIterator, Coroutine, Sequence
+import socket
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
@@ -71,7 +73,7 @@ def create_home(
 ) -> NewHome:
     """Make a home for a new owner, in a new network that keeps so many copies on other nodes.
 
-    `name` is what others see. Without a `passphrase` the owner's keys lie in the home as
+    `name` is what others see, by default the user's name. Without a `passphrase` the owner's keys lie in the home as
     they are. Keep the `phrase` of the result: nothing else brings the files back when the home is lost.
     """
     root = home_folder(home)
@@ -110,6 +112,7 @@ class _Newcomer:
     entropy: bytes
     device_seed: bytes
     name: str
+    computer: str
     created: int
     passphrase: str | None
 
@@ -117,6 +120,7 @@ class _Newcomer:
     def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> _Newcomer:
         """Draw the keys; `entropy` is that of an owner who comes back.
 
+        A `name` is used for both the owner and the computer; without one, they are named after the user and the host.
         Raises `UsageError` on a name or a passphrase that is unfit.
         """
         if name == statements.CHAIN_NAME:
@@ -125,7 +129,8 @@ class _Newcomer:
             check_new_passphrase(passphrase)
         random = SystemEntropy()
         seeds = (entropy or random.take(ENTROPY_SIZE), random.take(_SECRET_SIZE))
-        return cls(*seeds, statements.check_name(name) if name else "", int(SystemClock().now()), passphrase)
+        names = statements.check_name(name) or _system_name(getpass.getuser), name or _system_name(_short_host_name)
+        return cls(*seeds, *names, int(SystemClock().now()), passphrase)
 
     @property
     def owner(self) -> OwnerKeys:
@@ -137,7 +142,7 @@ class _Newcomer:
 
     def certificate(self, network: NetworkId) -> bytes:
         """Sign that the device is the owner's."""
-        signed = statements.certify(self.owner.signing, self.device, network, created=self.created, name=self.name)
+        signed = statements.certify(self.owner.signing, self.device, network, created=self.created, name=self.computer)
         return encode_signed(signed)
 
     def lay_out(self, root: Path, network: NetworkId, secret: bytes, credentials: Credentials) -> Home:
@@ -147,12 +152,23 @@ class _Newcomer:
             salt = SystemEntropy().take(SALT_SIZE)
             sealed = SealedKeystore.seal(self.entropy, self.passphrase, owner=self.owner.owner, salt=salt)
         return Home.create(
-            root, HomeContents(network, secret, self.entropy, self.device_seed, self.name, credentials, sealed)
+            root, HomeContents(network, secret, self.entropy, self.device_seed, self.computer, credentials, sealed)
         )
 
     def result(self, home: Home, *, admitted: bool = True) -> NewHome:
         """Return a home that was made, with the recovery words."""
         return NewHome(*_ids(home), phrase_of(self.entropy), admitted)
+
+
+def _short_host_name() -> str:
+    return socket.gethostname().partition(".")[0]
+
+
+def _system_name(look_up: Callable[[], str]) -> str:
+    """Return a name that the system gives; nothing if it has none, as for a user in a container, or an unfit one."""
+    with suppress(KeyError, OSError, UnicodeError, UsageError):
+        return statements.check_name(look_up().encode().decode()[: statements.NAME_LENGTH_MAX])
+    return ""
 
 
 def _ids(home: Home) -> tuple[str, str, str, str]:

@@ -39,7 +39,7 @@ async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: 
     name = home.name
     with suppress(UnknownKindError):  # the running node may be older than this program
         # A recovered computer's home has a name of its own.
-        name = (await read_roster(connection.link, home.network)).name_of(home.owner) or name
+        name = (await read_roster(connection.link, home.network)).given_name(home.owner) or name
     kit = Kit(
         owner=home.owner,
         name=name,

@@ -160,7 +160,7 @@ async def leads_into_album(connection: HomeConnection, path: str) -> bool:
         return False
     roster = await connection.roster()
     try:
-        member, _ = find_publishers(path, {owner: roster.name_of(owner) for owner in roster.members})
+        member, _ = find_publishers(path, {owner: roster.given_name(owner) for owner in roster.members})
     except NotFoundError:
         return False
     return path.removesuffix(SEPARATOR) != member
@@ -177,7 +177,7 @@ async def _read(connection: HomeConnection, age_max: float = 0.0) -> tuple[dict[
     read_at, members = connection.catalog.members
     if loop_time() - read_at >= age_max or any(value.owner not in members for value in values):
         roster = await read_roster(connection.link, connection.home.network)
-        members = {owner: roster.name_of(owner) for owner in roster.members}
+        members = {owner: roster.given_name(owner) for owner in roster.members}
         connection.catalog.members = loop_time(), members
     publishers = [
         PublishingMember(owner, members[owner], combine([value for value in values if value.owner == owner]))

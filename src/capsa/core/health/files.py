@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control.claims import BIN_DAYS, BinShare
-from capsa.core.control.status import PeerLine, StatusReply
+from capsa.core.control.status import BalanceLine, PeerLine, StatusReply
 from capsa.core.control.targets import TargetLine
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary
 from capsa.core.health.targets import advise_check, advise_other_disk, name_with_times, unchecked_targets
@@ -55,6 +55,8 @@ class FileFacts(Struct, frozen=True):
     targets: tuple[TargetLine, ...] = ()
     pause_reason: PauseReason | None = None
     """Why the node has paused by itself."""
+    guests: tuple[BalanceLine, ...] = ()
+    """The other owners whose data this node holds; known only while the owner has no files."""
 
     @property
     def others(self) -> int:
@@ -149,7 +151,7 @@ def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
         return FileJudgment(Safety.WORKING, "Files are being stored.", _leave_on(facts))
     only_snapshots = count is not None and count.only_snapshots
     if not summary.entries or (count is not None and not (any(count.files) or only_snapshots or summary.unchecked)):
-        return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others or facts.targets else _INVITE)
+        return FileJudgment(Safety.EMPTY, _tell_empty(facts), "" if facts.others or facts.targets else _INVITE)
     if summary.unchecked:
         sentence = "The files from your other computers have not been counted since they changed."
         return FileJudgment(Safety.WORKING, sentence, _count_anew(facts))
@@ -161,6 +163,16 @@ def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
     return FileJudgment(
         Safety.SAFE, f"{_yours(count)} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip()
     )
+
+
+def _tell_empty(facts: FileFacts) -> str:
+    """Say that the owner has no files, and how much this computer holds for whom."""
+    if not (guests := sorted(facts.guests, key=lambda line: -line.kept_for)):
+        return "Nothing is stored yet."
+    shares = [f"{show_size(line.kept_for)} for {line.name or 'a former member'}" for line in guests[:_NAMED_MAX]]
+    if rest := guests[_NAMED_MAX:]:
+        shares.append(f"{show_size(sum(line.kept_for for line in rest))} for {count_of(len(rest), 'other member')}")
+    return f"This computer holds {join(shares)}. You have not stored any files yet."
 
 
 def _yours(count: FileCount | None) -> str:

@@ -46,7 +46,7 @@ def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
     devices: defaultdict[OwnerId, list[DeviceEntry]] = defaultdict(list)
     for node, owner in {**ever.nodes, **roster.nodes}.items():
         certificate = next(each.body for each in roster.ledger.certificates[node] if each.signer == owner)
-        name = roster.new_name(owner, node) or certificate.name or roster.name_of(owner) or ever.name_of(owner)
+        name = roster.new_name(owner, node) or certificate.name or roster.device_name(node) or ever.device_name(node)
         last = roster.successor_of(node)
         entry = DeviceEntry(
             node, name, certificate.created, roster.owner_of(node) is None, None if last == node else last

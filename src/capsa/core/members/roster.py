@@ -21,7 +21,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.ids import NetworkId, NodeId, OwnerId
+from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id
 from capsa.core.members.choices import CopyRule, in_order
 from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, ways_of
 from capsa.core.members.ledger import Ledger
@@ -41,6 +41,8 @@ from capsa.core.members.statements import (
 from capsa.core.members.succession import Succession
 from capsa.core.signatures import Signed
 from capsa.errors import NotMemberError
+
+_ID_SHOWN: Final = 6
 
 PROOF_STATEMENTS_MAX: Final = 64
 BRANCH_MAX: Final = 2048
@@ -189,11 +191,15 @@ class Roster:
         return frozenset(wanted & self._successors.keys()) - self.predecessors(node)
 
     def device_name(self, node: NodeId) -> str:
-        """Return the name that a member gave a device last, a revoked one too, or else that member's."""
+        """Return the name that a member gave a device last, a revoked one too, or else that member's.
+
+        If neither has a name, one is made from the device's id.
+        """
         certificates = (each for each in self.ledger.certificates.get(node, ()) if each.signer in self._full)
         if (first := next(certificates, None)) is None:
             return ""
-        return self.new_name(first.signer, node) or first.body.name or self.name_of(OwnerId(first.signer))
+        name = self.new_name(first.signer, node) or first.body.name or self.given_name(OwnerId(first.signer))
+        return name or f"computer-{format_id(node)[:_ID_SHOWN]}"
 
     def new_name(self, owner: bytes, node: NodeId) -> str:
         """Return the name to which an owner renamed a device; nothing if it never did."""
@@ -237,7 +243,11 @@ class Roster:
         return signer if owner is None and signer in self.ledger.invites else owner
 
     def name_of(self, owner: OwnerId) -> str:
-        """Return the last name that an owner, a revoked one too, gave itself; empty for a stranger."""
+        """Return an owner's `given_name`, or else one that is made from its id; empty for a stranger."""
+        return self.given_name(owner) or (f"member-{format_id(owner)[:_ID_SHOWN]}" if owner in self._names else "")
+
+    def given_name(self, owner: OwnerId) -> str:
+        """Return the last name that an owner, a revoked one too, gave itself; empty if there is none."""
         return self._names.get(owner, (0, ""))[1]
 
     def way_in(self, owner: OwnerId) -> tuple[OwnerId, bytes] | None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import asdict
 
-from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile
+from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile, remote_copies
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
@@ -18,6 +18,7 @@ from capsa.faces.cli.output import Screen, about, and_more, describe, one_line
 from capsa.faces.cli.versions import show_copies
 
 if TYPE_CHECKING:
+    from capsa.api.copies.outlook import CopyOutlook
     from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
     from capsa.api.home.node_status import AwayLine
     from capsa.api.snapshots.listing import Snapshot
@@ -85,23 +86,20 @@ class PutReport(Report):
     def __init__(
         self,
         screen: Screen,
+        outlook: CopyOutlook,
         *,
         many: bool,
-        serving: bool,
         wait: bool = True,
         retain_until: int = 0,
-        shut_out: bool = False,
         dry_run: bool = False,
     ) -> None:
-        """Begin; `serving` is whether the home's node goes on running, and `wait` and `retain_until` were asked for.
+        """Begin; `wait` and `retain_until` were asked for.
 
         Of `many` files, the unchanged ones are only counted, and the time is printed for all: they travel together.
         """
         super().__init__(screen)
-        self._later = "the node makes the others" if serving else "'capsa up' makes the others"
-        self._later += ", and 'capsa wait' waits for them" if serving and not wait else ""
-        if shut_out:
-            self._later = "members refuse the others"
+        self._outlook = outlook
+        self._wait = wait
         self._many = many
         self._moved = "would be moved to the bin" if dry_run else "moved to the bin"
         self._retain_until = retain_until
@@ -113,7 +111,7 @@ class PutReport(Report):
         self._staying: dict[str, tuple[str, int]] = {}
         """By reason, the first key that a mirror leaves, and how many more."""
         self._copies: Copies | None = None
-        """The fewest that any file has, the most that any wants, and the most that are offline."""
+        """The fewest remote copies that any file has, the most that any wants, and the most that are offline."""
         self._away: dict[bytes, AwayLine] = {}
 
     @property
@@ -164,6 +162,7 @@ class PutReport(Report):
         self._size += 0 if stored.unchanged else stored.size
         self._other_metadata += stored.unchanged and stored.metadata_changed
         self._short = self._short or not copies.complete
+        copies = remote_copies(copies, local=stored.local or not self._outlook.others)  # a target counts as local
         worst = self._copies or copies
         self._copies = Copies(
             min(worst.durable, copies.durable), max(worst.wanted, copies.wanted), max(worst.offline, copies.offline)
@@ -175,11 +174,7 @@ class PutReport(Report):
             if not (stored.unchanged or self._many):
                 what += f" in {stored.seconds:.1f} s"
             what += ", still growing" if stored.growing else ""
-            shown = (
-                show_copies(copies.durable, copies.wanted, copies.offline, ())
-                if self._many
-                else self._show_copies(copies, stored.away)
-            )
+            shown = show_copies(copies, local=False) if self._many else self._show_copies(copies, stored.away)
             retained = f", retained until {rfc3339(until)}" if until else ""
             self._screen.say(f"{one_line(stored.key)}: {what}, {shown}{retained}")
         if stored.redated:
@@ -244,6 +239,9 @@ class PutReport(Report):
         self._screen.say(f"{count_of(self.count, 'file')}{': ' if listed else ''}{listed}{copies}")
 
     def _show_copies(self, copies: Copies, away: Sequence[AwayLine]) -> str:
-        """Return the copies in words, and what makes the missing ones."""
-        shown = show_copies(copies.durable, copies.wanted, copies.offline, away)
-        return shown if copies.complete else f"{shown}; {self._later}"
+        """Return remote copies in words, and what makes the missing ones."""
+        shown, outlook = show_copies(copies, away, local=False), self._outlook
+        if copies.complete:
+            return shown
+        can_wait = outlook.is_serving and outlook.online >= copies.wanted and not self._wait
+        return f"{shown}; {outlook.explain(copies.wanted)}" + ", and 'capsa wait' waits for them" * can_wait

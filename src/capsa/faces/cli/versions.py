@@ -11,7 +11,7 @@ from msgspec.structs import asdict
 from capsa.api.catalog.listing import read_link
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import AwayLine
-from capsa.api.results import VersionCopies, file_of
+from capsa.api.results import Copies, VersionCopies, file_of, remote_copies
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
@@ -57,22 +57,25 @@ async def show_target(context: HomeConnection, version: VersionEntry) -> str:
     return SEPARATOR if version.kind is Kind.FOLDER else ""
 
 
-def show_copies(durable: int, wanted: int, offline: int, away: Sequence[AwayLine]) -> str:
-    """Return `4 copies`, `2 of 4 copies`, or `4 copies, 2 of them offline for 3 h (Ben, Cleo)`."""
-    copies = count_of(durable, "copy", "copies")
-    if durable < wanted:
-        copies = f"{durable} of {count_of(wanted, 'copy', 'copies')}"
-    return f"{copies}, {offline} of them offline{show_away(away, offline)}" if offline else copies
+def show_copies(copies: Copies | VersionCopies, away: Sequence[AwayLine] = (), *, local: bool = True) -> str:
+    """Return `3 remote copies`, `1 of 3 remote copies`, or `3 remote copies, 2 offline for 3 h (Ben, Cleo)`.
+
+    Messages count as `--copies` does, so the `local` copy is left out of the numbers.
+    """
+    remote = remote_copies(copies, local=local)
+    shown = count_of(remote.wanted, "remote copy", "remote copies") if remote.wanted else "no remote copies"
+    shown = shown if remote.complete else f"{remote.durable} of {shown}"
+    return f"{shown}, {remote.offline} offline{show_away(away, remote.offline)}" if remote.offline else shown
+
+
+def show_version_copies(copies: VersionCopies) -> str:
+    """Return `show_copies` of a stored version."""
+    return show_copies(copies, copies.away, local=not copies.offloaded)
 
 
 def show_unreadable(durable: int) -> str:
     """Return the remark for a file without a whole copy; nothing if it has one."""
     return "" if durable else " until nodes that have it are back"
-
-
-def show_offline(copies: VersionCopies, before: str = ", ") -> str:
-    """Return `, 2 offline for 3 h (Ben, Cleo)`; nothing if all nodes answer."""
-    return f"{before}{copies.offline} offline{show_away(copies.away, copies.offline)}" if copies.offline else ""
 
 
 def show_away(away: Sequence[AwayLine], offline: int = 0) -> str:

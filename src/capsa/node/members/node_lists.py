@@ -30,7 +30,7 @@ def name_nodes(members: Members, nodes: Iterable[NodeId], *, people: bool = Fals
     named = []
     for node in some:
         record, person = members.record(node), name_of(owners[node])
-        own = record.name if record else ""
+        own = (record.name if record else "") or members.roster.device_name(node)
         named.append(NamedNode(node, owners[node], (person or own) if people else (own or person)))
     return tuple(named)
 
@@ -65,7 +65,7 @@ def peer_lines(members: Members, here: NodeId) -> list[PeerLine]:
             PeerLine(
                 record.node,
                 owner,
-                values.name or members.roster.name_of(owner),
+                values.name or members.roster.device_name(record.node),
                 values.zone,
                 str(state),
                 values.addresses,

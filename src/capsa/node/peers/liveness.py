@@ -94,5 +94,5 @@ class Liveness(Component):
 
     def _name_of(self, node: NodeId) -> str:
         """Return a node's own name, or else its owner's."""
-        record, owner = self._members.record(node), self._members.roster.owner_of(node)
-        return (record.name if record else "") or (self._members.roster.name_of(owner) if owner else "")
+        record = self._members.record(node)
+        return (record.name if record else "") or self._members.roster.device_name(node)

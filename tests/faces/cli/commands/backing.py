@@ -23,17 +23,17 @@ class User:
 
     def __call__(self, *words, code=0):
         outcome = run(self.home, *map(str, words), environment={"HOME": str(self.folder)})
-        assert outcome.code == code, outcome
+        assert code in (outcome.code, None), outcome
         return outcome
 
-    def text(self, *words):
-        """Run a command that must succeed, without --json; return all that it prints."""
+    def text(self, *words, code=0):
+        """Run a command without --json; return all that it prints."""
         with (
             mock.patch.dict(os.environ, HOME=str(self.folder)),
             redirect_stdout(printed := io.StringIO()),
             redirect_stderr(printed),
         ):
-            assert main(["--home", str(self.home), *map(str, words)]) == 0, printed.getvalue()
+            assert main(["--home", str(self.home), *map(str, words)]) == code, printed.getvalue()
         return printed.getvalue()
 
     def backup(self, *words, code=0):

@@ -33,9 +33,9 @@ def desk(ann, nodes, tmp_path):
 
 
 def test_a_backup_names_only_computers_that_have_its_copies(ann, desk):
-    assert "2 copies, on this computer and desk\n" in ann.text("backup", "docs", "--copies", "1")
+    assert "On this computer, with 1 remote copy on desk\n" in ann.text("backup", "docs", "--copies", "1")
     write(ann.folder, {"private/a": "only here"})
-    assert "1 copy, on this computer\n" in ann.text("backup", "private", "--copies", "0")
+    assert "On this computer only, with no remote copies\n" in ann.text("backup", "private", "--copies", "0")
 
 
 def test_a_backup_counts_the_copies_of_the_file_that_has_fewest(ann, desk, nodes):

@@ -191,20 +191,22 @@ def test_as_text_what_is_unchanged_is_only_counted(capsa: Capsa, photos: Path) -
     code, lines = capsa.text("put", "-r", "photos")
     assert code == 0
     assert [line.partition(":")[0] for line in lines] == ["photos/1.jpg", "photos/sea/2.jpg", "2 files"]
-    assert re.fullmatch(r"2 files: 2 new, 1 skipped; 34 B in \d+\.\d s, 1 copy", lines[-1])
-    assert lines[0] == "photos/1.jpg: 15 B, 1 copy", "the seconds are those of all"
+    assert re.fullmatch(r"2 files: 2 new, 1 skipped; 34 B in \d+\.\d s, no remote copies", lines[-1])
+    assert lines[0] == "photos/1.jpg: 15 B, no remote copies", "the seconds are those of all"
     assert capsa.stderr == "photos/pipe: skipped, a fifo\n"
     fill(photos, "3.jpg")
     (photos / "a\nb").symlink_to(os.fsdecode(b"\xff" * 1025))  # too long as text
     code, lines = capsa.text("put", "-r", "photos")
     assert code == 1
     assert [line.partition(":")[0] for line in lines] == ["photos/3.jpg", "4 files"]
-    assert re.fullmatch(r"4 files: 1 new, 1 failed, 2 unchanged, 1 skipped; 15 B in \d+\.\d s, 1 copy", lines[-1])
+    assert re.fullmatch(
+        r"4 files: 1 new, 1 failed, 2 unchanged, 1 skipped; 15 B in \d+\.\d s, no remote copies", lines[-1]
+    )
     assert "photos/a\\x0ab " in capsa.stderr
     assert capsa.text("put", "-r", "photos", "--quiet") == (1, [])
     (photos / "a\nb").unlink()
     (photos / ".x.capsa-part").touch()
-    assert capsa.text("put", "-r", "photos") == (0, ["3 files: 3 unchanged, 2 skipped; 1 copy"])
+    assert capsa.text("put", "-r", "photos") == (0, ["3 files: 3 unchanged, 2 skipped; no remote copies"])
     assert "photos/.x.capsa-part: skipped, left by an unfinished get\n" in capsa.stderr
 
 
@@ -224,7 +226,7 @@ def test_missing_copies_are_exit_code_4_and_told_once(capsa: Capsa, photos: Path
     assert code == 4
     assert [later in line for line in lines] == [False, False, True]
     assert lines[-1].startswith("2 files: 2 new; ")
-    assert " s, 1 of 3 copies; " in lines[-1]
+    assert " s, 0 of 2 remote copies; stored on this computer only: add a destination" in lines[-1]
     code, documents = capsa("put", "-r", "photos", "--copies", "2", *words)
     assert code == 4
     assert {line["copies"]["durable"] for line in documents} == {1}
@@ -585,7 +587,7 @@ def test_other_permissions_are_told_and_stored_when_asked_for(capsa: Capsa, phot
     assert code == 0
     assert [line["key"] for line in lines if line.get("metadata_changed")] == ["photos/1.jpg"]
     assert all(line["unchanged"] for line in lines)
-    summary = "2 files: 2 unchanged, 1 of these with changed time or permissions; 1 copy"
+    summary = "2 files: 2 unchanged, 1 of these with changed time or permissions; no remote copies"
     assert capsa.text("put", "-r", "photos") == (0, [summary])
     assert capsa("put", "-r", "photos", "--dry-run")[1][0]["metadata_changed"]
     [line] = [line for line in capsa("put", "-r", "photos", "--new-version")[1] if not line["unchanged"]]

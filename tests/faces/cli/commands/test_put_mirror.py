@@ -30,7 +30,7 @@ def test_what_is_gone_at_home_leaves_the_view_after_a_snapshot(capsa: Capsa, pho
     assert len(capsa("ls")[1]) == 21
     assert "--mirror-max 6" in str(lines[-1]["error"])
     said = capsa.text("put", "-r", "photos", "--mirror", "--mirror-max", "6")[1]
-    assert said[-1].endswith("6 moved to the bin; 1 copy")
+    assert said[-1].endswith("6 moved to the bin; no remote copies")
     assert len(capsa("ls")[1]) == 15
 
 

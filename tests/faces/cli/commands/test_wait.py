@@ -35,11 +35,14 @@ def pair(tmp_path: Path) -> Iterator[tuple[Path, Path]]:
 
 def test_an_offloaded_file_that_waits_for_a_node_can_have_a_copy_here() -> None:
     short = VersionCopies(version("film"), 2, 3)
-    assert copies_line(short) == "film: 2 of 3 copies"
-    assert copies_line(replace(short, offloaded=True)) == "film: 2 of 3 copies; 'capsa offload --undo' makes one here"
-    assert copies_line(replace(short, offloaded=True, durable=3)) == "film: 3 of 3 copies"
+    assert copies_line(short) == "film: 1 of 2 remote copies"
+    assert (
+        copies_line(replace(short, offloaded=True))
+        == "film: 2 of 3 remote copies; 'capsa offload --undo' makes one here"
+    )
+    assert copies_line(replace(short, offloaded=True, durable=3)) == "film: 3 remote copies"
     gone = replace(short, offloaded=True, durable=0)
-    assert copies_line(gone) == "film: 0 of 3 copies until nodes that have it are back"
+    assert copies_line(gone) == "film: 0 of 3 remote copies until nodes that have it are back"
 
 
 @pytest.mark.full
@@ -61,7 +64,7 @@ def test_wait_ends_when_the_holder_is_back_and_says_before_who_is_short(
     with subprocess.Popen(command(ann, "wait"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as interrupted:
         assert interrupted.stderr is not None
         assert b"waiting" in interrupted.stderr.readline()
-        assert b"2 copies are wanted, but only 1 node is online" in interrupted.stderr.readline()
+        assert b"0 other computers are online. The missing copies are made when" in interrupted.stderr.readline()
         interrupted.send_signal(signal.SIGINT)
         assert interrupted.wait() == 130
     with start(ben):

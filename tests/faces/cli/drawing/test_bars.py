@@ -33,7 +33,7 @@ GET = Transfer(
     nodes=(NodeShare("Ben", 120_000_000, 40e6), NodeShare("Cleo", 30_000_000, 10e6)),
 )
 AT_80 = """\
-put  holiday/日本/film 🎬.mkv                     3 files done, 2.7 of 4 copies
+put  holiday/日本/film 🎬.mkv              3 files done, 2.7 of 4 remote copies
   62 %            ━━━━━━━━━━━━━╸────────  1.6 GB of 2.6 GB  182 MB/s   5 s left
  here             ━━━━━━━━━━━━━╸────────      1,532 blocks  182 MB/s
  Ben              ━━━━━━━━━━━━──────────      1,404 blocks  167 MB/s
@@ -41,7 +41,7 @@ put  holiday/日本/film 🎬.mkv                     3 files done, 2.7 of 4 cop
  東京のノード     ╸─────────────────────           1 block  1.0 kB/s
 """
 AT_40 = """\
-put  holiday/日本/fil…  2.7 of 4 copies
+put  holiday/日本/film 🎬.mkv
   62 %         ━━━━━━━━╸─────  182 MB/s
  here          ━━━━━━━━╸─────  182 MB/s
  Ben           ━━━━━━━╸──────  167 MB/s

@@ -43,8 +43,8 @@ Ann (here)      alive   now  1.0 GB  2.0 GB
 Ben             alive   2 s  1.0 GB  2.0 GB              182 MB/s        3
 東京のノード     gone   2 h       -       -
 
-2 groups of blocks with 1 of 4 copies so far
-10 groups of blocks with 3 of 4 copies so far
+2 groups of blocks with 3 copies missing
+10 groups of blocks with 1 copy missing
 fetching data that this node lost from other nodes
 """
 

@@ -10,13 +10,14 @@ from contextlib import nullcontext
 from shlex import quote
 from typing import Any, Final, cast
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from capsa.api.backup.order import BackupSummary
+from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unattended import check_unattended
-from capsa.api.results import FailedFile, StoredFile
+from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
 from capsa.api.schedule.status import kept_folders
@@ -219,7 +220,7 @@ async def _back_up(
 ) -> Exit:
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
     with Progress(screen, "backup") as progress:
-        files = PutReport(screen, many=True, serving=connection.facts.serving, dry_run=dry_run)
+        files = PutReport(screen, await ask_outlook(connection), many=True, dry_run=dry_run)
 
         def report(result: PutResult) -> None:
             if isinstance(result, StoredFile | FailedFile):
@@ -239,7 +240,8 @@ async def _back_up(
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
-        async with nullcontext() if dry_run else progress.watching(connection, wanted=connection.facts.copies + 1):
+        wanted = how.get("copies", connection.facts.copies) + 1
+        async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
             done = await backup(
                 connection,
                 path,
@@ -260,37 +262,41 @@ async def _back_up(
         screen.warn(warning)
     for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
-    for line in _summary(connection, done, time.monotonic() - began, dry_run=dry_run):
+    for line in _summary(connection, done, await ask_outlook(connection), time.monotonic() - began, dry_run=dry_run):
         screen.say(safe_line(line))
     show_updates(done.targets, [done.target], screen)
     made, pinned, late = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned, done.late))
-    facts = {name: value for name, value in asdict(done).items() if name != "snapshot"}
+    facts = {name: value for name, value in asdict(done).items() if name not in ("snapshot", "remote_copies")}
     screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned, "late": late}})
     if made:
         screen.document({"snapshot": made})
     return Exit(done.exit_code)
 
 
-def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *, dry_run: bool) -> list[str]:
+def _summary(
+    connection: HomeConnection, done: BackupSummary, outlook: CopyOutlook, seconds: float, *, dry_run: bool
+) -> list[str]:
     counts = f"{done.new:,} new, {done.changed:,} changed, {done.gone:,} gone" + f", {done.failed:,} failed" * bool(
         done.failed
     )
     if dry_run or done.snapshot is None:
-        return [f"{done.key}: {counts}; up to {show_size(done.sent)} would be sent"]
+        return [f"{done.key}: {counts}; up to {show_size(done.sent)} would be stored"]
     made = done.snapshot
     kind = "Partial snapshot" if made.partial else "Imported snapshot" if made.imported else "Snapshot"
+    copies = done.remote_copies
+    verb = "sent" if copies and copies.durable > copies.offline else "stored"
     lines = [
-        f"{done.key}: {counts}; {show_size(done.sent)} sent in {seconds:.1f} s",
+        f"{done.key}: {counts}; {show_size(done.sent)} {verb} in {seconds:.1f} s",
         f"{kind} {made.id[:ID_SHOWN]}: "
         f"{count_of(made.files, 'file')}, {show_size(made.size)}"
         + (f"; {count_of(done.forgotten, 'older one')} forgotten" if done.forgotten else ""),
     ]
-    if (copies := done.copies) and not (done.alone and done.targets):
-        later = "the node makes" if connection.facts.serving else "'capsa up' makes"
-        where = _show_places(copies.durable, done.holders, here=not done.remote)
-        rest = f"; {later} the others" if done.exit_code == Exit.FEWER_COPIES else ""
+    if done.alone and not done.targets:
+        lines.append("Stored on this computer only. Add a destination with '--to DISK' or 'capsa invite'.")
+    elif copies and not done.alone:
+        rest = f"; {outlook.explain(copies.wanted)}" if done.exit_code == Exit.FEWER_COPIES else ""
         rest = f"; no space for more at {join(done.full)}, see 'capsa status'" if done.full else rest
-        lines.append(f"{show_copies(copies.durable, copies.wanted, copies.offline, ())}, on {where}{rest}")
+        lines.append(f"{_show_places(copies, done.holders, here=not done.remote)}{rest}")
     if done.remote:
         where = "targets" if done.alone else "other computers"
         lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on {where}.")
@@ -303,12 +309,13 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
     return lines
 
 
-def _show_places(copies: int, holders: Sequence[str], *, here: bool) -> str:
-    """Say where a file's `copies` are; the `holders` are those of all the owner's files."""
-    local, others = ["this computer"] * here, copies - here
-    if others >= len(holders):
-        return join([*local, *holders]) or "other computers"
-    return " and ".join(local + [f"{others} of {join(holders)}"] * (others > 0)) or "no computer"
+def _show_places(copies: Copies, holders: Sequence[str], *, here: bool) -> str:
+    """Say where a file is, given its remote `copies`; the `holders` are those of all the owner's files."""
+    shown = show_copies(replace(copies, offline=0), local=False)
+    if copies.durable and holders:
+        shown += f" {'on' if copies.durable >= len(holders) else 'among'} {join(holders)}"
+    shown += f" ({copies.offline} offline)" if copies.offline else ""
+    return f"On this computer{'' if copies.durable else ' only'}, with {shown}" if here else shown
 
 
 def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[str]) -> list[str]:

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
@@ -175,7 +176,7 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
     asked, skipped = _keys_to_restore(options), 0
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
         with Progress(screen, "restore") as progress:
-            report = PutReport(screen, many=options.recursive, serving=connection.facts.serving)
+            report = PutReport(screen, await ask_outlook(connection), many=options.recursive)
             async with progress.watching(connection):
                 async for result in restore(
                     connection,
@@ -226,7 +227,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
     confirm_removal = (without_asking if options.yes else ask) if options.remove_added else None
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
         with Progress(screen, "restore") as progress:
-            report = PutReport(screen, many=True, serving=connection.facts.serving)
+            report = PutReport(screen, await ask_outlook(connection), many=True)
             async for one in restore_at(
                 connection,
                 options.at,

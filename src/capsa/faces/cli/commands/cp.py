@@ -106,7 +106,7 @@ class _MoveReport(Report):
         )
         what = "is already at" if file.unchanged else f"{self._done} to"
         versions = "" if file.versions == 1 else f", {count_of(file.versions, 'version')}"
-        copies = show_copies(file.copies.durable, file.copies.wanted, file.copies.offline, file.away)
+        copies = show_copies(file.copies, file.away)
         self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}, {copies}")
 
     def sum_up(self) -> None:

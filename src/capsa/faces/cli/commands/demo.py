@@ -189,7 +189,7 @@ class _Steps:
         durable = stored["copies"]["durable"]
         self._done(
             "put",
-            f"Ann puts {stored['key']}, {show_size(stored['size'])}: {durable} copies, fsynced, "
+            f"Ann puts {stored['key']}, {show_size(stored['size'])}: {durable - 1} remote copies, fsynced, "
             f"at {show_size(speed)}/s ({show_size(durable * speed)}/s of copies)",
             bytes=stored["size"],
             bytes_per_second=round(speed),

@@ -14,7 +14,7 @@ from capsa.faces.cli.commands.snapshots import names_of_devices
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.start import at_home
-from capsa.faces.cli.versions import ID_SHOWN, show_mtime, show_offline, show_retention
+from capsa.faces.cli.versions import ID_SHOWN, show_mtime, show_retention, show_version_copies
 
 EXPLANATION: Final = (
     "Other commands accept a version by its number (1 is the oldest) or by its id. The first ten characters of an id "
@@ -67,7 +67,7 @@ def _as_text(version: Version, copies: VersionCopies) -> str:
         version.id[:ID_SHOWN],
         f"{show_size(version.file.size):>9}",
         show_mtime(copies.version),
-        f"{copies.durable} of {copies.wanted} copies{show_offline(copies)}",
+        show_version_copies(copies),
     )
     retained = f"  retained until {show_retention(copies.version)}" if version.file.retain_until else ""
     return "  ".join(columns) + ("  current" if version.current else "") + retained

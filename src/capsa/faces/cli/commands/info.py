@@ -21,10 +21,10 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import (
     file_as_json,
     show_mtime,
-    show_offline,
     show_retention,
     show_size_of,
     show_target,
+    show_version_copies,
 )
 
 EXPLANATION: Final = (
@@ -71,9 +71,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.result(f"  retained until {show_retention(version)}")
     if fields["movable"]:
         screen.result("  movable: repacking may invalidate its cap, unless the cap came from 'capsa share'")
-    blocks, durable = count_of(proof.blocks, "block"), count_of(copies.durable, "copy", "copies")
-    each = "each " if proof.blocks > 1 else ""
-    counted = f", {each}in {durable} or more; {copies.wanted} wanted{show_offline(copies, '; ')}"
+    blocks, counted = count_of(proof.blocks, "block"), f", {show_version_copies(copies)}"
     screen.result(f"  {blocks}{'' if proof.is_alone and proof.targets else counted}")
     if proof.only_on_targets:
         screen.result(f"  no local copy of {count_of(proof.only_on_targets, 'block')}: reading needs a target")

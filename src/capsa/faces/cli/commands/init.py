@@ -29,7 +29,7 @@ EXAMPLES: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("--name", default="", metavar="NAME", help="your name, as other members see it")
+    parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
     parser.add_argument("--copies", default="3", metavar="N", help="copies on other nodes (default 3)")
     add_keys(parser, making=True)
 

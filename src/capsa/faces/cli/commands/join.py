@@ -35,7 +35,7 @@ def add_options(parser: ArgumentParser) -> None:
         "invite", nargs="?", metavar="INVITE", help="the invite, or a file that contains it (default or '-': stdin)"
     )
     parser.add_argument("--invite-file", type=expanded, metavar="FILE", help="read the invite from this file")
-    parser.add_argument("--name", default="", metavar="NAME", help="your name, as other members see it")
+    parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
     add_keys(parser, making=True)
 
 

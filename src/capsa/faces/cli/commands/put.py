@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.backup.settled import SettledSources, check_folder
+from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
@@ -237,12 +238,11 @@ async def _put_once(
     with Progress(screen, "put", sources.size) as progress:
         report = PutReport(
             screen,
+            await ask_outlook(connection),
             many=options.recursive,
             dry_run=dry_run,
-            serving=facts.serving,
             wait=how.wait,
             retain_until=how.retain_until,
-            shut_out=facts.shut_out,
         )
         async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
             async for result in put_sources(

@@ -102,7 +102,7 @@ def add_options(parser: ArgumentParser) -> None:
         "--from", dest="source", metavar="PLACE", help="recover from this target, data directory or s3://BUCKET/PREFIX"
     )
     add_service(parser)
-    parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer, such as laptop")
+    parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer (default: host name)")
     parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and take over its folders")
     add_keys(parser, making=True)
 

@@ -150,7 +150,7 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     screen.document(
         {"key": found.key or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
     )
-    shown = show_copies(copies.durable, copies.wanted, copies.offline, ())
+    shown = show_copies(copies, local=not copies.offloaded)
     shown += "" if found.lost or found.unchecked else show_unreadable(copies.durable)
     damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""

@@ -14,7 +14,7 @@ from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
-from capsa.faces.cli.versions import show_offline, show_unreadable
+from capsa.faces.cli.versions import show_unreadable, show_version_copies
 
 EXPLANATION: Final = (
     "The exit status is 0 when all copies exist, and 4 if some are still missing at the timeout. If no node is "
@@ -48,8 +48,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         if not keys:
             screen.note("Some data lacks copies; waiting for them.")
         if wanted > online:
-            there = f"only {count_of(online, 'node is', 'nodes are')} online"
-            screen.note(f"{wanted} copies are wanted, but {there}: the others are made when more members are online.")
+            there = count_of(online - 1, "other computer is", "other computers are")
+            screen.note(f"{there} online. The missing copies are made when more computers are online.")
 
     targets: list[str] = []
 
@@ -80,8 +80,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 def copies_line(copies: VersionCopies) -> str:
     """Return how many copies a file has, and what else helps where no other node takes an offloaded one."""
-    wanted = count_of(copies.wanted, "copy", "copies")
     more = show_unreadable(copies.durable)
     if copies.offloaded and 0 < copies.durable < copies.wanted:
         more = "; 'capsa offload --undo' makes one here"
-    return f"{copies.version.key}: {copies.durable} of {wanted}{show_offline(copies)}{more}"
+    return f"{copies.version.key}: {show_version_copies(copies)}{more}"

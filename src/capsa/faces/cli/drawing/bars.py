@@ -39,7 +39,7 @@ class Transfer(Struct, frozen=True):
     files: int = 0
     """Files done."""
     copies: tuple[float, int] | None = None
-    """Copies of each block so far, on average, and how many are wanted; the home's own counts."""
+    """The remote copies of each block so far, on average, and how many are wanted."""
     nodes: Sequence[NodeShare] = ()
 
 
@@ -94,7 +94,7 @@ def _title(transfer: Transfer, width: int, style: Style) -> str:
     if transfer.files > 1:
         counts.append(f"{count_of(transfer.files, 'file')} done")
     if transfer.copies is not None:
-        counts.append(f"{transfer.copies[0]:.1f} of {count_of(transfer.copies[1], 'copy', 'copies')}")
+        counts.append(f"{transfer.copies[0]:.1f} of {count_of(transfer.copies[1], 'remote copy', 'remote copies')}")
     title, behind = ends(f"{transfer.label}  {transfer.current}".rstrip(), counts, width)
     return style.paint(title, Paint.BOLD) + behind
 

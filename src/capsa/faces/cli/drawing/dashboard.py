@@ -128,7 +128,8 @@ def _name(sample: Sample, line: PeerLine) -> str:
 
 def _foot(sample: Sample, window: Window, style: Style) -> list[str]:
     lines = [
-        f"{count_of(line.claims, 'group')} of blocks with {line.durable} of {line.wanted} copies so far"
+        f"{count_of(line.claims, 'group')} of blocks with "
+        f"{count_of(line.wanted - line.durable, 'copy', 'copies')} missing"
         for line in sample.short[:4]
     ]
     if len(sample.short) > len(lines):

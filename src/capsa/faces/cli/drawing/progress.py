@@ -166,7 +166,7 @@ class Progress(AbstractContextManager["Progress"]):
     def _transfer(self) -> Transfer:
         nodes = self._shares()
         here = self._nodes[self._home].size if self._home in self._nodes else 0
-        stored = sum(node.size for node in nodes)
+        sent, wanted = sum(node.size for node in nodes if not node.home), self._wanted - 1
         return Transfer(
             label=self._label,
             done=self._done,
@@ -174,7 +174,7 @@ class Progress(AbstractContextManager["Progress"]):
             rate=self._meter.rate,
             current=self._current,
             files=self._files,
-            copies=(min(stored / here, self._wanted), self._wanted) if self._wanted and here else None,
+            copies=(min(sent / here, wanted), wanted) if wanted > 0 and here else None,
             nodes=nodes,
         )
 

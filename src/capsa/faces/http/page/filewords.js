@@ -10,9 +10,10 @@ export const kindOf = (type) => KINDS.find(([start]) => type?.startsWith(start))
 // In how many copies a file is, and whether that is well: `look` is "good", "warn" or "".
 export function copiesOf({ copies, offloaded }) {
   if (!copies) return { text: "from another computer", look: "" };
-  const { durable, wanted, offline } = copies;
-  if (durable < wanted) return { text: `${durable} of ${count(wanted, "copy", "copies")}`, look: "warn" };
-  if (offloaded) return { text: `on ${count(durable, "other computer")}`, look: "good" };
-  if (wanted === 1) return { text: "on this computer only", look: "" };
-  return { text: `on ${count(durable, "computer")}${offline ? `, ${offline} off` : ""}`, look: "good" };
+  // The API's numbers include the local copy. The setting counts only remote copies, and so does the web UI.
+  const [made, wanted] = [copies.durable, copies.wanted].map((number) => Math.max(0, number - (offloaded ? 0 : 1)));
+  if (!wanted) return { text: "on this computer only", look: "" };
+  const text = count(wanted, "remote copy", "remote copies");
+  if (made < wanted) return { text: `${made} of ${text}`, look: "warn" };
+  return { text: `${text}${copies.offline ? `, ${copies.offline} off` : ""}`, look: "good" };
 }
