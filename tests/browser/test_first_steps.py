@@ -95,6 +95,8 @@ def test_a_silent_network_is_explained_and_joined_later(tmp_path: Path, browser:
         expect(page.get_by_text("characters missing")).to_be_visible()
         page.get_by_label("The invite").fill(invite)
         expect(page.get_by_text("cannot be reached from outside")).to_be_visible()
+        page.get_by_text("If neither household can be reached").click()
+        expect(page.get_by_text("A third computer.")).to_be_visible()
         check_accessible(page)
         page.get_by_label("Your name").fill("Ben")
         page.get_by_text("Protect it with a passphrase").click()

@@ -8,5 +8,6 @@
 - Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes;
   `xml_reader` for the requests of S3 and WebDAV.
 - For people: `keystore` guards the owner's keys, `health` diagnoses, `text` parses and formats.
-- Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters` and `lots`.
+- Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters`,
+  `time_left` and `lots`.
 """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum, auto
-from typing import Final
+from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
 
@@ -14,6 +14,13 @@ from capsa.api.snapshots.listing import Snapshot
 from capsa.api.targets.tasks import TargetUpdate
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.schedule import FolderRule
+
+Stage: TypeAlias = Literal["preparing", "storing", "copying", "finishing", "targets"]
+"""What a backup does: scan the folder, store files, wait for remote copies, make the snapshot, or update targets."""
+
+
+def ignore_stage(stage: Stage, total: int | None) -> None:
+    """Ignore the stages of a run whose progress is not shown."""
 
 
 class SnapshotRule(Enum):
@@ -78,6 +85,8 @@ class BackupOrder(Struct, frozen=True):
     """The id of a target without whose update the backup fails."""
     on_copying: Progress = ignore_progress
     """Is told how many further bytes were copied to targets."""
+    on_stage: Callable[[Stage, int | None], None] = ignore_stage
+    """Is called when a stage begins, with the bytes that it will report as progress, if these are known."""
 
     @property
     def is_interim(self) -> bool:

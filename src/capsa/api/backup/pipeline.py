@@ -53,6 +53,7 @@ async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: 
     summary = await store_changes(connection, order, changes, deletions.make_way)
 
     # Patch the listing of the last snapshot.
+    order.on_stage("finishing", None)
     ending = _Ending(connection, order, changes, snapshot, deletions, summary, losses)
     if order.is_interim:
         await ending.note_checkpoint()
@@ -137,7 +138,9 @@ class _Ending(Struct):
         pause = await ask_pause(self.connection)
         if not (pause.paused_until or pause.pause_reason) and not await ask_sole_targets(self.connection):
             began, seconds = loop_time(), min(_COPIES_S, self.order.rule.every / _WAITING_SHARE)
+            self.order.on_stage("copying", None)
             await wait_for_copies(self.connection, (), seconds, unless_full=True)
+            self.order.on_stage("finishing", None)
             self.order.on_waited(loop_time() - began)
 
     async def _repair(self) -> None:

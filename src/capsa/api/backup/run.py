@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook
 from capsa.api.backup.losses import glance_at_losses
-from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.backup.order import BackupOrder, BackupSummary, ignore_stage
 from capsa.api.backup.pipeline import DAMAGED, run_pipeline
+from capsa.api.backup.progress import ProgressNotes
 from capsa.api.backup.sources import sources_of, with_unfinished_restores
 from capsa.api.backup.targets import relying_only_on, sync_targets
 from capsa.api.backup.upkeep import forget_replaced
@@ -21,11 +22,13 @@ from capsa.api.results import FailedFile
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError
+from capsa.runtime import loop_time
 
 
 async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
@@ -37,6 +40,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
     if order.dry_run:
         return await _run(connection, order)
     async with snapshots_turn(connection.home.root, lock_of(rule.key)):
+        order = ProgressNotes(connection.home.root, rule.key, connection.clock.now, loop_time).follow(order)
         before, after = ("", "") if order.is_interim else (rule.before, rule.after)
         facts, done = (
             {"CAPSA_FOLDER": rule.folder, "CAPSA_KEY": rule.key},
@@ -106,8 +110,11 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
         if isinstance(result, FailedFile):
             order.report(result)
 
+    order.on_stage("finishing", None)
     rule = replace(order.rule, forget=None)
-    again = await _run(connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress))
+    again = await _run(
+        connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress, on_stage=ignore_stage)
+    )
     if first.snapshot is None or again.snapshot is None:
         return first
     is_first_listing_lost = again.new > again.files - first.files + again.gone  # every file seemed new
@@ -142,6 +149,8 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
 
 async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
     """Update the targets that are present, and add the outcomes to a summary."""
+    if await ask_targets(connection):
+        order.on_stage("targets", None)
     done.targets = tuple(await sync_targets(connection, progress=order.on_copying))
     if done.targets and not order.rule.stdin_from:
         for name in await note_shared_disks(connection, Path(order.rule.folder)):

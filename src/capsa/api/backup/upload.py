@@ -31,6 +31,7 @@ async def store_changes(
     summary.copies = None if order.dry_run else unchanged.copies
     summary.remote_copies = None if order.dry_run else unchanged.remote_copies
     order.progress(unchanged.size)
+    order.on_stage("storing", changes.size)
     is_single = bool(rule.stdin_from) or not is_folder(rule.folder)
     async for result in put_sources(
         connection,

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from capsa.api.backup.mass_changes import read_watch
 from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash
+from capsa.api.backup.progress import BackupProgress, running_backups
 from capsa.api.backup.settled import check_folder
 from capsa.api.desktop.local_folders import typed_folder, usual_folders
 from capsa.api.health.notifications import notifier_of
@@ -70,6 +71,8 @@ class LocalBackups(Struct, frozen=True):
     unattended: bool
     notifications: bool
     changes: str
+    running: tuple[BackupProgress, ...] = ()
+    """The backups that run now, also those of folders without a schedule."""
 
 
 async def list_local_backups(connection: HomeConnection) -> LocalBackups:
@@ -105,6 +108,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
         unattended,
         notifier_of(root, settings) is not None,
         " ".join(one.message for one in watch.findings()) if watch else "",
+        running_backups(root, now),
     )
 
 

@@ -22,6 +22,7 @@ T = TypeVar("T")
 
 _FOLDER: Final = "snapshots"
 _RECONCILED: Final = "reconciled"
+_LOCK_NOTE_SIZE_MAX: Final = 65536
 
 
 class HomeNotes:
@@ -97,6 +98,9 @@ async def snapshots_turn(root: Path, name: str = "lock") -> AsyncIterator[None]:
                 break
             except BlockingIOError:
                 await asyncio.sleep(RETRY_SECONDS)
+        with suppress(OSError):
+            if os.fstat(lock).st_size:  # the note of an earlier command
+                os.ftruncate(lock, 0)
         yield
     finally:
         os.close(lock)
@@ -110,6 +114,21 @@ def is_taken(root: Path, name: str) -> bool:
     except OSError as error:
         return isinstance(error, BlockingIOError)
     return False
+
+
+def note_in_lock(root: Path, name: str, note: bytes) -> None:
+    """Leave a note of one line in a lock that this command has, if the disk takes it. It ends with the lock."""
+    with suppress(OSError), (root / _FOLDER / name).open("r+b") as lock:
+        lock.write(note + b"\n")
+
+
+def read_lock_notes(root: Path) -> list[bytes]:
+    """Return the notes in the folders' locks that are taken just now."""
+    notes = []
+    for path in (root / _FOLDER).glob("*.lock"):
+        with suppress(OSError), path.open("rb") as lock:
+            notes += [lock.readline(_LOCK_NOTE_SIZE_MAX)] if is_taken(root, path.name) else []
+    return notes
 
 
 def lock_of(key: str) -> str:

@@ -6,6 +6,7 @@ import { ask, button, doing, h, keepShowing, notify, sheet } from "./dom.js";
 import { hashOf, pastHash } from "./filerow.js";
 import { icon as draw } from "./icons.js";
 import { allowUnattended } from "./passphrase.js";
+import { copiesCard, progressLines } from "./progress.js";
 import { jobLines, openRestore } from "./restore.js";
 import { targetCards, targetJobs } from "./targets.js";
 import { ago, count, dayAndTime } from "./words.js";
@@ -19,11 +20,13 @@ const nameOf = (path) => path.slice(path.lastIndexOf("/") + 1);
 
 export function show(_place, main) {
   return keepShowing(main, EVERY_MS, async () => {
-    const [toDo, { node, backups, targets }, { restorations }, { nodes }] = await Promise.all([call("GET", "/to-do"), call("GET", "/status"), call("GET", "/restorations"), call("GET", "/peers")]);
+    const [toDo, status, { restorations }, { nodes }] = await Promise.all([call("GET", "/to-do"), call("GET", "/status"), call("GET", "/restorations"), call("GET", "/peers")]);
+    const { node, backups, targets } = status;
     const [here, jobs] = toDo.local ? await Promise.all([call("GET", "/local/backups"), targetJobs()]) : [];
     const others = backups.filter(({ state }) => state === "elsewhere");
     return h("div", { class: "column" }, h("h1", {}, title),
-      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...here.folders.map(card), adding(here), ...targetCards(targets, jobs, nodes.length > 1)]
+      copiesCard(status, here?.running.some(({ stage }) => stage === "storing")),
+      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...folderCards(here), adding(here), ...targetCards(targets, jobs, nodes.length > 1)]
         : h("p", { class: "sheet" }, "Backups are set up at the computer that has the folders. Open capsa there, from its menu."),
       others.length > 0 && [h("h2", {}, "From your other computers"), ...others.map((one) => otherCard(one, toDo.local))]);
   });
@@ -48,13 +51,20 @@ const waysBack = (key, local, home) => [
   local && button("Restore …", doing(() => openRestore(key, { home })), { picture: "again", "aria-label": `Restore … ${key}` }),
 ];
 
-function card(backup, index, all) {
+// A backup that was started in a terminal may have no schedule; it has a card while it runs.
+const folderCards = ({ folders, running }) => [
+  ...running.filter(({ key }) => !folders.some((one) => one.key === key)).map((one) => sheet("folder", one.key, progressLines(one))),
+  ...folders.map((one, index) => card(one, index, folders, running.find(({ key }) => key === one.key))),
+];
+
+function card(backup, index, all, progress) {
   const { key, folder: path, state } = backup;
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${key}`, ...options });
   const stop = async () => await ask(`Stop backing up ${key}?`, "The stored files and their snapshots are kept. The folder on this computer is not touched.", "Stop", { danger: true }) && call("POST", "/local/backups/stop", { path });
   const now = { idle: `Backed up ${backup.schedule}.`, waiting: "The backup starts in a moment.", running: "Working on it now. You may close this page.", stopped: "The backup is stopped." }[state];
   return sheet("folder", h("a", { href: hashOf(`${key}/`) }, key), h("p", { class: "quiet" }, path),
     h("p", {}, lastOf(backup), ` ${now}`),
+    progress && progressLines(progress),
     backup.problem !== "" && state !== "stopped" && h("p", { class: "bad" }, backup.problem),
     h("p", { class: "note" }, backup.keeps === all[index - 1]?.keeps ? `Deleted files stay as long as in ${all[index - 1].key}.` : backup.keeps),
     h("p", { class: "actions" },

@@ -7,6 +7,7 @@ import { askAboutOthers, enter, form, nameField, remember, typed } from "./makin
 import { checkedField, connected, warning } from "./pasting.js";
 import { showProblem } from "./problems.js";
 import { another, lost, waysBack } from "./returning.js";
+import { otherWays } from "./router.js";
 
 const HOMES = { 2: "2", 3: "3", 4: "4", 5: "5+" };
 const PAGES = { "": choose, "#/disk": withDisk, "#/new": begin, "#/join": join, "#/lost": lost, "#/another": another };
@@ -85,8 +86,8 @@ function join(known) {
     try {
       const facts = await call("POST", "/first-steps/invite", { invite: text });
       remember({ invite: text.match(/capsa-invite:\w+\s*$/i)?.[0] }); // what is around it may be a recovery kit
-      return facts.reached ? connected(facts) : warning(facts.problem, facts.hint,
-        "You can still join now. Joining completes automatically as soon as a member's computer answers.", [button("Try again", () => invite.check(), { picture: "again" })]);
+      return facts.reached ? connected(facts) : h("div", {}, warning(facts.problem, facts.hint,
+        "You can still join now. Joining completes automatically as soon as a member's computer answers.", [button("Try again", () => invite.check(), { picture: "again" })]), otherWays(false));
     } catch (problem) {
       if (problem.status === 409) return spent(problem, text);
       if (!/capsa-card:/i.test(text)) throw problem;

@@ -10,7 +10,7 @@ import { showKeeping } from "./keeping.js";
 import { tellLoss } from "./loss.js";
 import { People } from "./people.js";
 import { aloneOf, Picture } from "./picture.js";
-import { pasteCard } from "./router.js";
+import { otherWays, pasteCard } from "./router.js";
 import { since, size, until } from "./words.js";
 
 export const title = "Network";
@@ -23,12 +23,13 @@ export async function show(_place, main) {
   const [status, { nodes }] = await Promise.all([call("GET", "/status"), call("GET", "/peers")]);
   const ground = h("div", { class: "ground" });
   const answer = h("p", { class: "answer", role: "status" });
+  const ways = h("div", { class: "sheet", hidden: true });
   const list = h("div", { class: "homes" });
   const keeping = h("section", { "aria-label": "What is kept" });
   const people = new People(status, () => look());
   main.append(
     h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Paste a card", pasteCard), button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
-    h("div", { class: "sheet" }, ground, answer), list, people.place, keeping);
+    h("div", { class: "sheet" }, ground, answer), ways, list, people.place, keeping);
 
   const here = status.node;
   let houses = [];
@@ -49,6 +50,16 @@ export async function show(_place, main) {
     if (focused) list.querySelector(`[aria-label="${CSS.escape(focused)}"]`)?.focus();
     if (!answer.dataset.asked) answer.replaceChildren(known.length > 1 ? HINT : ALONE);
     showFlows();
+  }
+
+  // Whether the other routers are closed cannot be seen from here: only that nobody answers, and this one is not open.
+  async function showWays(known) {
+    const guests = known.filter((node) => node.owner !== status.owner);
+    const isCutOff = guests.length > 0 && guests.every((node) => node.state !== "alive");
+    const state = isCutOff ? (await call("GET", "/router")).state : "open";
+    if (state !== ways.dataset.state) ways.replaceChildren(otherWays(state === "failed"));
+    ways.dataset.state = state;
+    ways.hidden = state === "open";
   }
 
   function describe(node) {
@@ -99,6 +110,7 @@ export async function show(_place, main) {
       const known = (await call("GET", "/peers")).nodes;
       update(known);
       await people.look(known);
+      await showWays(known);
       await showKeeping(keeping);
     } catch { /* the sentence of the page's frame says so */ }
   };

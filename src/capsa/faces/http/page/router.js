@@ -10,6 +10,15 @@ export const routerLines = ({ map_port: wanted, state, sentence, advice }) => [
   (!wanted || advice !== "") && h("p", { class: "note" }, wanted ? advice : ROUTER_NOTE),
 ].filter(Boolean);
 
+// The choices that remain if no household accepts connections. They are unfolded once this router `hasFailed`.
+export const otherWays = (hasFailed) => h("details", { class: "ways", open: hasFailed }, h("summary", {}, "If neither household can be reached"),
+  h("p", {}, "One computer in the network must accept connections from the internet. If neither router allows that, you have three choices:"),
+  h("ul", {},
+    h("li", {}, h("strong", {}, "A third computer. "), "Invite a household whose router lets connections in, and use Paste a card under Network with its contact card. Its computer passes on the traffic between the two of you, and cannot read it."),
+    h("li", {}, h("strong", {}, "A relay. "), "Run capsa on a small rented server with a public address, and invite it in the same way. It only passes on the encrypted traffic, and need not store anything."),
+    h("li", {}, h("strong", {}, "A VPN. "), "Connect both computers with a VPN such as Tailscale or WireGuard, and have capsa advertise the VPN address. No router needs to be changed.")),
+  h("p", { class: "note" }, "The Networking guide in the manual has the steps."));
+
 // Return the button that asks the router, and the one that stops that; each only where it makes sense.
 export function routerButtons({ map_port: wanted, state }) {
   const turn = (label, on) => button(label, async ({ target }) => {

@@ -8,7 +8,7 @@ import { icon as draw } from "./icons.js";
 import { forgetInvite, showInvite } from "./inviting.js";
 import { letPhoneIn } from "./phones.js";
 import { printKit, tryWords } from "./recovery.js";
-import { routerButtons, routerLines } from "./router.js";
+import { otherWays, routerButtons, routerLines } from "./router.js";
 import { addTarget, targetJobs, targetLines } from "./targets.js";
 
 export const title = "First steps";
@@ -90,7 +90,8 @@ function people() {
       together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} here.` : `${names(known.others)} has joined, but is offline now. Copies are made when both computers are on.`,
     }[now];
     const way = JSON.stringify(known.router);
-    if (way !== far.dataset.shown) far.replaceChildren(...routerLines(known.router), h("div", {}, known.toDo.local && routerButtons(known.router)[0]));
+    if (way !== far.dataset.shown) far.replaceChildren(...routerLines(known.router), h("div", {}, known.toDo.local && routerButtons(known.router)[0]),
+      known.router.state === "open" ? "" : otherWays(known.router.state === "failed"));
     far.dataset.shown = way;
     far.hidden = here.length > 0;
     const next = `${now} ${known.others.length} ${known.router.addresses}`;

@@ -1,0 +1,35 @@
+"""Estimate how long some work will still take, and say nothing where an estimate would be a guess."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from capsa.core.meters import Meter
+
+_WINDOWS_S: Final = (30.0, 300.0)
+"""Deduplicated files go much faster than new ones, so the recent speed and the longer one give a range."""
+_OBSERVED_S_MIN: Final = 10.0
+_SPREAD_MAX: Final = 10
+"""If the two speeds differ by more than this factor, the range would tell nothing."""
+_SECONDS_MAX: Final = 365 * 86400
+
+
+class TimeLeft:
+    """Measures the speed of work on `total` bytes that begins `now`. Times are seconds that never go back."""
+
+    def __init__(self, total: int, now: float) -> None:
+        self._total = total
+        self._began = now
+        self._meters = [Meter(window=window) for window in _WINDOWS_S]
+        self.estimate(0, now)
+
+    def estimate(self, done: int, now: float) -> tuple[int, int] | None:
+        """Note the bytes that are `done`; return the fewest and the most seconds that the rest takes, if known."""
+        for meter in self._meters:
+            meter.note(now, done)
+        slow, fast = sorted(meter.rate for meter in self._meters)
+        left = self._total - done
+        if left <= 0 or now - self._began < _OBSERVED_S_MIN or slow * _SPREAD_MAX < fast or left > slow * _SECONDS_MAX:
+            return None
+        return math.ceil(left / fast), math.ceil(left / slow)
