@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.api.home.adjustments import paused_until
+from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.targets.listing import ask_sole_targets
@@ -13,12 +13,12 @@ __all__ = ["CopyOutlook", "ask_outlook"]
 
 async def ask_outlook(connection: HomeConnection) -> CopyOutlook:
     """Return the circumstances as they are now."""
-    status = await ask_status(connection.link)
+    status, pause = await ask_status(connection.link), await ask_pause(connection)
     return CopyOutlook(
         status.alive + status.suspect + status.gone,
         status.alive,
         is_serving=status.serving,
         is_shut_out=status.shut_out,
-        is_paused=await paused_until(connection) is not None,
+        is_paused=bool(pause.paused_until or pause.pause_reason),
         has_targets=bool(await ask_sole_targets(connection)),
     )

@@ -10,6 +10,7 @@ from msgspec.structs import asdict
 from capsa.api.copies.reconciliation import repair_copies, verify_and_count
 from capsa.api.copies.verification import CopyReport, VerifiedVersion
 from capsa.api.home.connection import HomeConnection
+from capsa.api.results import Copies
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
@@ -150,7 +151,7 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     screen.document(
         {"key": found.key or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
     )
-    shown = show_copies(copies, local=not copies.offloaded)
+    shown = show_copies(Copies(**durable), local=copies.at_home)
     shown += "" if found.lost or found.unchecked else show_unreadable(copies.durable)
     damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""

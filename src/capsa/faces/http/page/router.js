@@ -11,10 +11,10 @@ export const routerLines = ({ map_port: wanted, state, sentence, advice }) => [
 ].filter(Boolean);
 
 // The choices that remain if no household accepts connections. They are unfolded once this router `hasFailed`.
-export const otherWays = (hasFailed) => h("details", { class: "ways", open: hasFailed }, h("summary", {}, "If neither household can be reached"),
+export const otherWays = (hasFailed) => h("details", { class: "unreachable", open: hasFailed }, h("summary", {}, "If neither household can be reached"),
   h("p", {}, "One computer in the network must accept connections from the internet. If neither router allows that, you have three choices:"),
   h("ul", {},
-    h("li", {}, h("strong", {}, "A third computer. "), "Invite a household whose router lets connections in, and use Paste a card under Network with its contact card. Its computer passes on the traffic between the two of you, and cannot read it."),
+    h("li", {}, h("strong", {}, "A third computer. "), "Invite a household whose router lets connections in, and enter its contact card under Network, “Paste a card”. Its computer passes on the traffic between the two of you, and cannot read it."),
     h("li", {}, h("strong", {}, "A relay. "), "Run capsa on a small rented server with a public address, and invite it in the same way. It only passes on the encrypted traffic, and need not store anything."),
     h("li", {}, h("strong", {}, "A VPN. "), "Connect both computers with a VPN such as Tailscale or WireGuard, and have capsa advertise the VPN address. No router needs to be changed.")),
   h("p", { class: "note" }, "The Networking guide in the manual has the steps."));
