@@ -20,7 +20,7 @@ from capsa.runtime import Lane, Workers
 from capsa.stores.ownership import write_file
 
 ANSWER_S: Final = 20.0
-_REMEDY: Final = "Check the address under Settings in the web UI, and send a test there."
+_REMEDY: Final = "Check the URL under Settings, Alerts in the web UI, and send a test there."
 _log = logging.getLogger(__name__)
 
 
