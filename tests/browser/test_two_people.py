@@ -33,7 +33,7 @@ def test_the_first_photo_is_safe_at_the_others_within_five_minutes(tmp_path: Pat
         expect(ben.get_by_text("Ann and Rita are here.")).to_be_visible(timeout=FIVE_MINUTES)
         expect(ann.get_by_text("Ben and Rita are here.")).to_be_visible(timeout=FIVE_MINUTES)
         ann.get_by_label("A photo").set_input_files({"name": "us.jpg", "mimeType": "image/jpeg", "buffer": PHOTO})
-        expect(ann.get_by_text("us.jpg is safe at Ben's.")).to_be_visible(timeout=FIVE_MINUTES)
+        expect(ann.get_by_text("us.jpg has a copy at Ben's.")).to_be_visible(timeout=FIVE_MINUTES)
         check_accessible(ann)
 
 

@@ -46,6 +46,9 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
         ann.get_by_role("button", name="Invite another person").click()
         _, cleo = open_home("Cleo", PHONE)
         _join(cleo, "Cleo", ann.get_by_label("The invite", exact=True).input_value())
+        ann.get_by_role("button", name="Show and print").click()
+        ann.frame_locator("iframe").locator(".words").wait_for()
+        ann.get_by_role("button", name="Close", exact=True).click()
         ann.get_by_role("link", name="Files").first.click()
         check_accessible(ann)
 

@@ -25,7 +25,7 @@ def test_a_member_who_joins_later_gets_all_days_of_a_backup(tmp_path, release):
         network.ask("ann", "backup", docs)
         network.join("cleo", old, host="ann")
         network.meet()
-        assert network.ask("ann", "copies") == {"copies": 1, "holders": 2, "suggested": 2}
+        assert network.ask("ann", "copies") == {"copies": 1, "holders": 2, "suggested": 2, "reachable": 2}
         network.ask("ann", "copies", "2")
         network.ask("ann", "wait")
         assert TODAY.run(tmp_path / "ann", "backup", docs).documents[0]["backup"]["stored"] == 0

@@ -15,7 +15,7 @@ from capsa.api.health.figures import Figures, Flow, ask_figures, check_room, fin
 from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.health.verdict import Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
-from capsa.api.home.folder import home_folder
+from capsa.api.home.folder import home_folder, note_words_shown
 from capsa.api.home.router import Router, ask_router, set_router
 from capsa.api.keystore.held import HeldKeys, Opening
 from capsa.api.keystore.kit import make_kit
@@ -43,6 +43,7 @@ from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card
 from capsa.core.text.quantities import parse_duration
 from capsa.errors import LockedError, UsageError
+from capsa.runtime import Lane
 
 
 class OpenHome:
@@ -118,7 +119,9 @@ class OpenHome:
 
     async def kit(self, *, to_print: bool = True) -> Kit:
         """Return the recovery words, and what else brings everything back: a secret. Drills try one `to_print`."""
-        return await make_kit(self._open, self._unlock, to_print=to_print)
+        kit = await make_kit(self._open, self._unlock, to_print=to_print)
+        await self._open.workers.run(Lane.DISK, note_words_shown, self._open.home.root)
+        return kit
 
     async def lock(self) -> None:
         """Have the home's node forget the keys."""
@@ -236,6 +239,11 @@ class OpenHome:
     async def invite(self, *, expires: str = "48h") -> Invitation:
         """Make an invite for one person, which is good for that long."""
         return (await network.make_invite(await self._unlocked(), parse_duration(expires)))[0]
+
+
+async def unshown_kit_of(home: OpenHome) -> Kit:
+    """Return the kit for a frontend that compares typed words with it, and does not show it."""
+    return await make_kit(home._open, home._unlock, to_print=False)
 
 
 async def connection_of(home: OpenHome, *, keys: bool) -> HomeConnection:

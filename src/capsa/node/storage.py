@@ -150,6 +150,11 @@ class Storage:
             if known:
                 await workers.run(Lane.DISK, self.state.set_value, REFILLING, EMPTIED)
 
+    @property
+    def own_rule(self) -> CopyRule:
+        """Return the rule of this node's owner."""
+        return self.copy_rule(self._config.owner)
+
     def parse_part(self, signed: Buffer) -> ClaimPart:
         """Return a claim part with the copies that its owner wants now; raises as `ClaimPart.parse`."""
         part = ClaimPart.parse(signed, self._config.network)

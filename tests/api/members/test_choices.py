@@ -4,8 +4,10 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from capsa.api import AsyncClient
+from capsa.api import AsyncClient, CopyPolicy
 from capsa.api.home.adjustments import adjust_node
+from capsa.api.home.node_status import looks
+from capsa.core.ids import format_id
 from capsa.errors import RefusedError
 from tests.api.household import Household, household
 from tests.node.network import live
@@ -37,3 +39,41 @@ async def test_the_verdict_names_a_pause(tmp_path):
         assert "sending them is paused until" in (await ann.health()).sentence
         await adjust_node(connection, pause_seconds=0)
         assert await ann.wait() == 0
+
+
+async def test_more_copies_are_suggested_only_for_computers_that_answer(tmp_path):
+    async with live(tmp_path, "ann bob cat", copies=1) as network, AsyncClient(tmp_path / "ann") as ann:
+        assert await ann.copies() == CopyPolicy(1, holders=2, suggested=2, reachable=2)
+        await network.down("cat")
+        await until_silent(ann)
+        assert await ann.copies() == CopyPolicy(1, holders=2, suggested=1, reachable=1)
+
+
+async def test_nobody_is_offered_more_copies_until_the_lost_computer_is_replaced(tmp_path):
+    async with live(tmp_path, "ann bob cat dan", copies=1) as network, AsyncExitStack() as stack:
+        await network.down("ann")
+        await Household(network, stack).recover("laptop")
+        laptop, bob = [await stack.enter_async_context(AsyncClient(tmp_path / name)) for name in ("laptop", "bob")]
+        for one in (laptop, bob):
+            await until_silent(one)
+            policy = await one.copies()
+            assert policy.reachable >= 2 and policy.suggested == 1
+        await laptop.replace(format_id(network.home("ann").node))
+        assert (await laptop.copies()).suggested == 3
+
+
+async def until_silent(client):
+    async for _ in looks(60):
+        if any(peer.state != "alive" for peer in await client.peers()):
+            return
+    raise AssertionError("all nodes still answer")
+
+
+async def test_files_that_are_moved_changed_or_restored_from_the_bin_follow_a_lowered_number(tmp_path):
+    async with live(tmp_path, "ann bob", copies=3), AsyncClient(tmp_path / "ann") as ann:
+        assert not any([(await ann.write(key, key.encode())).copies.complete for key in "abc"])
+        await ann.copies(1)
+        await ann.remove("c")
+        stored = [*await ann.move("a", "d"), await ann.write("b", b"new", new_version=True), await ann.restore("c")]
+        assert [(one.copies.durable, one.copies.wanted) for one in stored] == [(2, 2)] * 3
+        assert [(await ann.info(key)).copies.wanted for key in "bcd"] == [2] * 3

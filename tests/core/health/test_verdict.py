@@ -83,7 +83,8 @@ CASES = [
     (facts(count(Grade.SHORT, safe=9)), "working",
      "Snapshots, earlier versions or catalogs of your files lack copies; they are being made.",
      "Leave the computers on."),
-    (facts(count(short=9), wanted=3), "working", "Your 9 files lack copies until another computer joins.", INVITE),
+    (facts(count(short=9), wanted=3), "working", "Your 9 files lack copies until another computer joins.",
+     f"{INVITE} If fewer copies are enough, run 'capsa copies 2'."),
     (facts(count(safe=4, alone=5), status={"refusing": named("Ben")}), "risk",
      "5 of 9 files lack copies: Ben has no more space for you.",
      "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person. To free space there, "

@@ -111,7 +111,8 @@ class FolderChanges:
             return Unchanged()
         unchanged, status = Unchanged(scan.unchanged_files, scan.unchanged_size), await ask_status(connection.link)
         is_troubled = status.underreplicated or status.away or status.damaged or status.failure or status.joining
-        wanted = Redundancy(connection.facts.copies if rule.copies is None else rule.copies).wanted
+        facts = connection.facts
+        wanted = Redundancy(facts.copies if rule.copies is None else facts.copy_rule.goal(rule.copies)).wanted
         is_alone = await ask_sole_targets(connection) and not (status.damaged or status.failure or status.joining)
         if is_alone and local_copy is not self._cached.has_remote:  # no comparison could bring further copies
             unchanged.copies, unchanged.remote = Copies(1, wanted), 0 if local_copy else unchanged.size

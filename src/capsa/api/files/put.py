@@ -98,7 +98,7 @@ async def put_sources(
         assert sources.key is not None
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
         files.catalog.expect(sources.key, expected)
-    files.catalog.needs_holder = options.needs_holder
+    files.catalog.needs_holder, files.catalog.asked_copies = options.needs_holder, options.copies
     async for result in run.preview(files) if dry_run else run.put(files, progress):
         if options.needs_holder and isinstance(result, StoredFile) and result.unchanged and _is_alone(result):
             yield FailedFile(result.key, NoHolderError(result.key))

@@ -20,6 +20,7 @@ from capsa.api.health.backups import check_backups, check_other_backups
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
+from capsa.api.keystore.kit import were_words_shown
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
@@ -173,9 +174,20 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     )
     if status.blocks and judge_files(facts, local_now).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_guests(connection))
-    verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), local_now)
+    can_recover = await _can_recover(connection)
+    verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
     described = tuple(await describe_targets(connection, targets)) if targets else ()
     return Assessment(verdict, facts, keys, moment_if(drills.passed), described)
+
+
+async def _can_recover(connection: HomeConnection) -> bool | None:
+    """Return `HealthFacts.can_recover`."""
+    home = connection.home
+    if shown := were_words_shown(home.root):
+        return True
+    return (
+        any(line.owner == home.owner and line.node != home.node for line in await ask_peers(connection.link)) or shown
+    )
 
 
 async def _count(connection: HomeConnection, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:

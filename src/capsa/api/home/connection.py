@@ -81,7 +81,8 @@ class HomeConnection:
 
     def owner(self) -> Owner:
         """Return the owner whose catalog this home writes."""
-        return Owner(self.keys, self.home.network, self.home.node, self.facts.copies, self.facts.raised_by)
+        facts = self.facts
+        return Owner(self.keys, self.home.network, self.home.node, facts.copies, facts.raised_by, facts.lowered)
 
     async def contents(self) -> CurrentContents:
         """Read the catalog as it is now."""

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
 from capsa.api.home.connection import HomeConnection, connect_home
-from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
+from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder, note_words_shown
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.home.running_node import attempts
 from capsa.api.results import NewHome, RecoveredHome
@@ -76,7 +76,11 @@ def create_home(
     `name` is what others see, by default the user's name. Without a `passphrase` the owner's keys lie in the home as
     they are. Keep the `phrase` of the result: nothing else brings the files back when the home is lost.
     """
-    root = home_folder(home)
+    return _hand_over(found_network(home_folder(home), name=name, passphrase=passphrase, copies=copies))
+
+
+def found_network(root: Path, *, name: str, passphrase: str | None, copies: int) -> NewHome:
+    """Do what `create_home` does, for a frontend: the recovery words count as not shown until `note_words_shown`."""
     check_is_free(root)
     new, random = _Newcomer.make(name, passphrase), SystemEntropy()
     founding = statements.found(
@@ -96,7 +100,12 @@ def join(
     """
     root = home_folder(home)
     check_is_free(root)
-    return run_in_thread(join_network(root, read_invite(invite), name=name, passphrase=passphrase))
+    return _hand_over(run_in_thread(join_network(root, read_invite(invite), name=name, passphrase=passphrase)))
+
+
+def _hand_over(new: NewHome) -> NewHome:
+    note_words_shown(Path(new.home))
+    return new
 
 
 def run_in_thread(work: Coroutine[Any, Any, T]) -> T:
@@ -115,6 +124,7 @@ class _Newcomer:
     computer: str
     created: int
     passphrase: str | None
+    has_words: bool
 
     @classmethod
     def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> _Newcomer:
@@ -130,7 +140,7 @@ class _Newcomer:
         random = SystemEntropy()
         seeds = (entropy or random.take(ENTROPY_SIZE), random.take(_SECRET_SIZE))
         names = statements.check_name(name) or _system_name(getpass.getuser), name or _system_name(_short_host_name)
-        return cls(*seeds, *names, int(SystemClock().now()), passphrase)
+        return cls(*seeds, *names, int(SystemClock().now()), passphrase, has_words=entropy is not None)
 
     @property
     def owner(self) -> OwnerKeys:
@@ -151,9 +161,9 @@ class _Newcomer:
         if self.passphrase is not None:
             salt = SystemEntropy().take(SALT_SIZE)
             sealed = SealedKeystore.seal(self.entropy, self.passphrase, owner=self.owner.owner, salt=salt)
-        return Home.create(
-            root, HomeContents(network, secret, self.entropy, self.device_seed, self.computer, credentials, sealed)
-        )
+        keys = self.entropy, self.device_seed
+        contents = HomeContents(network, secret, *keys, self.computer, credentials, sealed, self.has_words)
+        return Home.create(root, contents)
 
     def result(self, home: Home, *, admitted: bool = True) -> NewHome:
         """Return a home that was made, with the recovery words."""
@@ -191,7 +201,10 @@ def read_invite(text: str) -> Invite:
 
 
 async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str | None) -> NewHome:
-    """Do what `join` does. Raises `RefusedError` if no member will admit the new owner: then no home is left."""
+    """Do what `join` does, for a frontend, as `found_network`.
+
+    Raises `RefusedError` if no member will admit the new owner: then no home is left.
+    """
     new = _Newcomer.make(name, passphrase)
     joined = statements.join(invite.one_time, new.owner.signing, invite.network, created=new.created, name=new.name)
     signed = (invite.card.founding_statement, invite.grant_statement, joined)
@@ -265,6 +278,7 @@ async def recovering(
             (encode_signed(card.founding_statement), new.certificate(card.network)), _addresses(card)
         )
         new.lay_out(root, card.network, card.secret, credentials)
+    note_words_shown(root)  # an existing home learns that the owner has typed them
     owner, met = new.owner, False
 
     async def unlock(home: Home, link: HomeLink) -> OwnerKeys:

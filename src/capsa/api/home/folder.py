@@ -3,6 +3,7 @@
     home.json        format version, network, owner, node, name; written last, so that a home is whole or absent
     keys/device      the device key's seed          keys/network   the network secret
     keys/owner.json  the keystore: the owner's entropy, open or sealed under a passphrase
+    recovery.shown   whether the recovery words were shown; homes of earlier releases lack it
     capsa.toml       remembered options of `up`     state.db       what cannot be rebuilt
     papers           the statements and addresses that the home was made with
     store/           segments and index             lock, control.sock
@@ -50,7 +51,10 @@ from capsa.errors import (
 FORMAT = 1
 _FILE_SIZE_MAX = 1024 * 1024
 _KEYSTORE = "keys/owner.json"
-_UNFINISHED = {"keys", "store", "papers", "capsa.toml"}
+WORDS_FILE: Final = "recovery.shown"
+SHOWN: Final = b"shown"
+NOT_SHOWN: Final = b"not shown"
+_UNFINISHED = {"keys", "store", "papers", "capsa.toml", WORDS_FILE}
 """What may lie in a folder that is to become a home: remains of an attempt, and settings written before."""
 _NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL)
 """What network disks say that know no locks."""
@@ -85,6 +89,8 @@ class HomeContents:
     name: str
     credentials: Credentials
     sealed: SealedKeystore | None = None
+    has_words: bool = True
+    """Whether the owner has the recovery words already."""
 
 
 class Home(Struct, frozen=True):
@@ -124,6 +130,7 @@ class Home(Struct, frozen=True):
                 write_file(root / "keys" / "device", to_base32(new.device_seed).encode())
                 write_file(root / "keys" / "network", to_base32(new.secret).encode())
                 write_file(root / _KEYSTORE, (new.sealed or OpenKeystore(new.entropy)).encode())
+                write_file(root / WORDS_FILE, SHOWN if new.has_words else NOT_SHOWN)
                 write_file(root / "papers", encode(new.credentials))
                 write_file(root / "home.json", json.dumps(facts, indent=1).encode())
         except OSError as error:
@@ -344,6 +351,15 @@ def _write_number(descriptor: int, number: int) -> None:
     """For people to read: a disk that has no room for it is no reason to fail."""
     with suppress(OSError):
         os.pwrite(descriptor, f"{number:>{_NUMBER_SIZE_MAX}}".encode(), 0)
+
+
+def note_words_shown(root: Path) -> None:
+    """Remember that the recovery words were shown. If the disk refuses that, the status goes on warning."""
+    from capsa.stores.ownership import write_file
+
+    with suppress(OSError):
+        if read_note(root, WORDS_FILE) != SHOWN:
+            write_file(root / WORDS_FILE, SHOWN)
 
 
 def read_note(root: Path, name: str, size_max: int = _FILE_SIZE_MAX) -> bytes:

@@ -62,7 +62,7 @@ class HeldKeys:
         """Learn the owner's number of copies again: it may change while a program runs."""
         facts, known = await self._locked.link.ask(Greet(), Greeted), self._locked.facts
         self._asked_at = loop_time()
-        if (facts.copies, facts.raised_by) != (known.copies, known.raised_by):
+        if facts.copy_rule != known.copy_rule:
             self._locked = replace(self._locked, facts=facts)
             self._held = self._held and replace(self._held, facts=facts)
             self._locked.catalog.clear()

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home, read_note
+from capsa.api.home.folder import NOT_SHOWN, SHOWN, WORDS_FILE, Home, read_note
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
@@ -89,6 +89,16 @@ def are_words_of(kit: Kit, typed: Mapping[int, str]) -> bool:
 def note_tried(root: Path, clock: Clock) -> None:
     """Remember that the owner has the words."""
     write_file(root / _TRIED_FILE, rfc3339(clock.now()).encode())
+
+
+def were_words_shown(root: Path) -> bool | None:
+    """Whether the recovery words were shown or typed on this computer; None if an earlier release kept no record."""
+    noted = read_note(root, WORDS_FILE)
+    if noted == SHOWN or tried_at(root) is not None:
+        return True
+    if noted == NOT_SHOWN:
+        return False
+    return True if read_note(root, _CARD_FILE) else None  # an earlier release noted each kit
 
 
 def tried_at(root: Path) -> datetime | None:

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Container
+from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -9,46 +13,82 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.client.members import publish
-from capsa.core.members.choices import time_after
+from capsa.client.needs.walk import NeededData
+from capsa.core.members.choices import is_recovering, time_after
+from capsa.core.members.roster import Roster
 from capsa.core.members.statements import choose_copies, rename_device
 from capsa.core.text.quantities import count_of
-from capsa.errors import RefusedError
+from capsa.errors import CapsaError, RefusedError
 
 _ENOUGH: Final = 3
 
 
 class CopyPolicy(Struct, frozen=True):
-    """The owner's `copies` on other computers, how many `holders` offer space, and how many are `suggested`."""
+    """The owner's number of copies, and the number that capsa suggests."""
 
     copies: int
+    """On how many other computers each file is to be kept."""
     holders: int
+    """How many other computers offer space, whether they answer or not."""
     suggested: int
+    """A higher number if enough computers are reachable and no member is recovering; otherwise `copies`."""
+    reachable: int = 0
+    """How many of the `holders` answer now."""
 
 
 async def ask_copy_policy(connection: HomeConnection) -> CopyPolicy:
     """Return the owner's number of copies; the keys may be locked."""
-    copies = (await connection.roster()).copy_rule(connection.home.owner).usual
-    holders = sum(one.capacity > 0 and one.node != connection.home.node for one in await ask_peers(connection.link))
-    return CopyPolicy(copies, holders, max(copies, min(holders, _ENOUGH)))
+    home, roster, peers = connection.home, await connection.roster(), await ask_peers(connection.link)
+    copies = roster.copy_rule(home.owner).usual
+    # A node that has just started takes the others as alive before it has heard from them.
+    answering = {one.node for one in peers if one.state == "alive" and one.seen_seconds_ago >= 0}
+    holders = {one.node for one in peers if one.capacity > 0 and one.node != home.node}
+    reachable = len(holders & answering)
+    suggested = max(copies, min(reachable, _ENOUGH))
+    if suggested > copies and _is_anybody_recovering(connection, roster, answering):
+        suggested = copies
+    return CopyPolicy(copies, len(holders), suggested, reachable)
+
+
+def _is_anybody_recovering(connection: HomeConnection, roster: Roster, answering: Container[bytes]) -> bool:
+    """Whether a member seems to have a lost computer that is not replaced yet."""
+    added = defaultdict[bytes, dict[bytes, int]](dict)
+    for node, owner in roster.nodes.items():
+        added[owner][node] = min((one.body.created for one in roster.ledger.certificates.get(node, ())), default=0)
+    return any(is_recovering(computers, answering, connection.clock.now()) for computers in added.values())
 
 
 async def set_copies(connection: HomeConnection, copies: int) -> CopyPolicy:
-    """Keep all the owner's files on so many other computers, stored ones too.
+    """Make this number of other computers the goal for all the owner's files, stored ones too.
 
-    Raises `RefusedError` for more than offer space: files that are stored with that number would lack copies for good.
+    A lower number deletes no copy that a claim names. Raises `RefusedError` for more computers than offer space.
     """
     home, roster = connection.home, await connection.roster()
-    created = time_after(roster.ledger.copy_choices.get(home.owner, ()), connection.clock.now())
-    choice = choose_copies(connection.keys.signing, home.network, copies, created=created)
+    sign = partial(choose_copies, connection.keys.signing, home.network)
+    sign(copies, created=0)  # refuses a number that is out of range
     before = await ask_copy_policy(connection)
     if copies > max(1, before.copies, before.holders):
         offers = count_of(before.holders, "other computer offers", "other computers offer")
         raise RefusedError(f"Only {offers} space.", "Choose more copies when more members have joined.")
-    if copies != before.copies:
-        await publish(connection.link, [choice])
+    if steps := roster.copy_rule(home.owner).steps_to(copies, await _find_stored_numbers(connection)):
+        first = time_after(roster.ledger.copy_choices.get(home.owner, ()), connection.clock.now())
+        choices = [sign(number, created=created) for created, number in enumerate(steps, first)]
+        await publish(connection.link, choices[::-1])  # the one that counts goes first
     if (now := await ask_copy_policy(connection)).copies != copies:
         raise _not_taken()
     return now
+
+
+async def _find_stored_numbers(connection: HomeConnection) -> set[int]:
+    """Return the numbers of copies with which the files of the catalog and of the snapshots were stored."""
+    numbers, mark = set[int](), connection.link.gaps.mark
+    with suppress(CapsaError):
+        needed = await NeededData.open(connection.link, await connection.contents())
+        async for version, _ in needed.versions():
+            numbers.add(version.copies)
+        if not needed.unreadable and not connection.link.gaps.since(mark):
+            return numbers
+    return numbers | {1}  # files that cannot be listed now may have as few
 
 
 async def rename_computer(connection: HomeConnection, name: str) -> None:

@@ -350,7 +350,8 @@ async def _reinstate(
                 transaction.replace_claim(twin.claim, entry.claim)
         added.append((entry, one))
     known_by = spread.known_by if (spread := await transaction.publish(renewing=True)) else None
-    return stored + [Stored.of(entry, one.claim.durable, known_by, new_bytes=one.fetched) for entry, one in added]
+    back = (Stored.of(entry, one.claim.durable, known_by, new_bytes=one.fetched) for entry, one in added)
+    return stored + [one.with_goal(before.owner.lowered_goal) for one in back]
 
 
 def _is_twin(one: VersionEntry, other: VersionEntry) -> bool:

@@ -70,10 +70,16 @@ class Owner(Struct, frozen=True):
     """The owner's usual number, which applies to catalog pages whatever the options of a put are."""
     raised_by: int = 0
     """Claims with up to so many fewer get the usual number from the nodes (`capsa.core.members.choices`)."""
+    lowered: tuple[int, ...] = ()
+    """For claims with these higher numbers, the usual number counts as enough."""
 
     def copies_of(self, claimed: int) -> int:
         """Return how many copies the nodes make for a claim."""
         return CopyRule(self.copies, self.copies - self.raised_by).wanted(claimed)
+
+    def lowered_goal(self, claimed: int) -> int:
+        """Return the number of a claim, or the usual one if the owner has lowered that number since."""
+        return self.copies if claimed in self.lowered else claimed
 
 
 class CurrentContents(Contents):

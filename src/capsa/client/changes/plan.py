@@ -89,8 +89,9 @@ class PutRules:
         if version is None:
             return StoragePolicy(copies, options.retain_until, private)
         retained = version.retain_until if status.what in (What.UNCHANGED, What.LOST) else 0
+        before = version.copies if status.what is What.UNCHANGED else self._owner.lowered_goal(version.copies)
         return StoragePolicy(
-            max(copies, version.copies) if status.what is What.UNCHANGED or options.copies is None else copies,
+            max(copies, before) if status.what is What.UNCHANGED or options.copies is None else copies,
             max(options.retain_until, retained),
             private,
             beside=version.digest if status.not_private else None,

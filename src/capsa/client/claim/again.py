@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
@@ -40,7 +40,9 @@ class ClaimResult(Struct, frozen=True):
 class Claimer:
     """Finds the blocks of versions in the claims that the home knows, or else in their pages."""
 
-    def __init__(self, link: HomeLink, signer: Signer, shape: Shape) -> None:
+    def __init__(self, link: HomeLink, signer: Signer, shape: Shape, goal: Callable[[int], int]) -> None:
+        """`goal` returns how many copies are enough for a claim with a given number."""
+        self._goal = goal
         self._link = link
         self._signer = signer
         self._shape = shape
@@ -62,7 +64,8 @@ class Claimer:
             elif listed[place] < request.version.blocks:  # of an inherited claim, not all parts were found
                 failed.add(claim.id)
         await parts.finish()
-        return ClaimResult(sum(one.id in failed or not one.is_complete for one in claims), frozenset(failed))
+        lacking = sum(one.id in failed or one.durable <= self._goal(one.copies) for one in claims)
+        return ClaimResult(lacking, frozenset(failed))
 
     async def _walk(self, version: VersionEntry, claim: OpenClaim, parts: PartBuilder) -> bool:
         """Add the blocks of a version of another device, and keep its pages here; return whether all were found."""

@@ -56,6 +56,8 @@ class Catalog:
         self._expected: dict[str, Expected] = {}
         self.needs_holder = False
         """Whether the changes of `put` are refused unless another node has them."""
+        self.asked_copies: int | None = None
+        """The copies that the put asked for. New versions are judged by these, even if the owner has lowered them."""
         self._under_replicated: dict[ClaimId, VersionCopies] = {}
         """The versions that `prove` found to lack copies, until they are reported."""
 
@@ -140,6 +142,8 @@ class Catalog:
         for key, arrival in ((change.key, change.arrival) for change in changes):
             if arrival and (one := changed.get(key)) and one.version:
                 new = Stored.of(one.version, arrival.claim.durable, one.known_by, new_bytes=arrival.new_bytes)
+                if one.version.copies != self.asked_copies:
+                    new = new.with_goal(self._owner.lowered_goal)
                 outcomes.append((kept.get(key, new), one.version))
             else:
                 outcomes.append((Stored(key, error=commit.refused[key]), None))

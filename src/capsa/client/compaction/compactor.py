@@ -161,7 +161,7 @@ class Compactor:
         for packs in batched(claim.take_among(old_packs), PART_BLOCKS_MAX):
             await parts.add(claim.open, packs, elsewhere=True)
         await parts.finish()
-        if not claim.open.is_complete:
+        if claim.open.durable <= self._recorder.owner.lowered_goal(claim.open.copies):
             raise _too_few_copies()
 
     async def _chunk(self, ref: PieceRef, packer: Packer, claim: PackClaim, *, is_named: bool) -> Piece:

@@ -18,10 +18,11 @@ from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import DeviceReport, TellDevice
-from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout
+from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, Greet, Greeted
 from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.choices import CopyRule
 from capsa.core.members.named_nodes import AwayLine
 from capsa.errors import UnknownKindError
 
@@ -102,22 +103,29 @@ async def ask_copies(
             found[version.claim] = VersionCopies(version, 0, 0)
         elif version.claim not in found:
             unknown[version.dot.device].append(version)
+    rule = await ask_copy_rule(link) if unknown else CopyRule()
     for device, some in unknown.items():
         own = await is_own(link, device, home=home)
         for batch in batched(some, BATCH_MAX):
             roots = Holdings()
             counts = await roots.ask(link, [version.root for version in batch])
             for version, proven in zip(batch, counts, strict=True):
-                found[version.claim] = count_proven(version, proven, own=own or device in roots.holders)
+                found[version.claim] = count_proven(version, proven, rule, own=own or device in roots.holders)
     return [found[version.claim] for version in versions]
 
 
-def count_proven(version: VersionEntry, proven: int, *, own: bool) -> VersionCopies:
+async def ask_copy_rule(link: HomeLink) -> CopyRule:
+    """Return the owner's rule for the number of copies."""
+    return (await link.ask(Greet(), Greeted)).copy_rule
+
+
+def count_proven(version: VersionEntry, proven: int, rule: CopyRule, *, own: bool) -> VersionCopies:
     """Count proven copies. That of the device that added the version is wanted if that `is_own`, or answers.
 
     Another device may be switched off. Nodes that do not answer do not count: they may never have had a copy.
     """
-    wanted = Redundancy(version.copies).wanted if own else version.copies
+    goal = rule.goal(version.copies)
+    wanted = Redundancy(goal).wanted if own else goal
     return VersionCopies(version, min(proven, wanted), wanted)
 
 

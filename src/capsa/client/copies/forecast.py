@@ -7,12 +7,13 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
-from capsa.client.copies.counts import VersionCopies, ask_copies, count_proven
+from capsa.client.copies.counts import VersionCopies, ask_copies, ask_copy_rule, count_proven
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import in_parallel
@@ -40,9 +41,10 @@ class _Proof(Struct):
     left: int = LIST_MAX
     holders: set[bytes] = field(default_factory=set)
 
-    def remains(self, home: NodeId) -> Remains:
+    def remains(self, home: NodeId, rule: CopyRule) -> Remains:
         """Return the result. All copies count: of a lost computer's file, even none may be wanted."""
-        wanted = count_proven(self.version, self.left, own=self.version.dot.device in {home, *self.holders}).wanted
+        own = self.version.dot.device in {home, *self.holders}
+        wanted = count_proven(self.version, self.left, rule, own=own).wanted
         return Remains(VersionCopies(self.version, self.left, wanted), readable=self.now > 0)
 
 
@@ -106,4 +108,5 @@ async def prove_remains(
     await ask()
     await in_parallel(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])
     await ask()
-    return [proof.remains(home) for proof in proofs]
+    rule = await ask_copy_rule(link) if proofs else CopyRule()
+    return [proof.remains(home, rule) for proof in proofs]

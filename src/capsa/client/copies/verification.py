@@ -11,7 +11,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.copies.counts import BATCH_MAX, Holdings, VersionCopies, ask_copies, count_proven, is_own
+from capsa.client.copies.counts import (
+    BATCH_MAX,
+    Holdings,
+    VersionCopies,
+    ask_copies,
+    ask_copy_rule,
+    count_proven,
+    is_own,
+)
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -48,9 +56,8 @@ async def count_holdings(link: HomeLink, version: VersionEntry, holdings: Holdin
         if known.offloaded:  # only the node knows whether a copy in place of the home's is wanted
             return VersionCopies(version, min(holdings.least, known.wanted), known.wanted, offloaded=True)
     device = version.dot.device
-    return count_proven(
-        version, holdings.least, own=holdings.holders[device] > 0 or await is_own(link, device, home=home)
-    )
+    own = holdings.holders[device] > 0 or await is_own(link, device, home=home)
+    return count_proven(version, holdings.least, await ask_copy_rule(link), own=own)
 
 
 async def prove_each(
@@ -70,7 +77,7 @@ async def prove_each(
         except LostConnectionError:  # the home's node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
-            return count_proven(version, 0, own=True)
+            return count_proven(version, 0, await ask_copy_rule(link), own=True)
 
     found = zip(versions, await _once_a_pack(prove, versions), strict=True)
     return [replace(copies, version=version) for version, copies in found if copies is not None]

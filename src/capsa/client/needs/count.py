@@ -53,7 +53,7 @@ class Grading:
 
     async def _add(self, graded: Sequence[tuple[Need, Replication]]) -> None:
         link, home = self._needed.link, self._needed.contents.owner.device
-        short = [(need, one) for need, one in graded if not one.is_complete or one.grade >= Grade.UNKNOWN]
+        short = [(need, one) for need, one in graded if not one.has_enough or one.grade >= Grade.UNKNOWN]
         lost = [need for need, one in short if one.claimed and one.grade is Grade.LOST and need.device == home]
         certain = {need.claim for need in lost}
         # Where the node has no receipts to go by, other claims may keep the blocks: the members must prove them.
@@ -70,7 +70,7 @@ class Grading:
         for need in await _find_only_cached(link, [one for one in ended if not one.version and one.device != home]):
             self._damaged |= need.snapshots
         for need, replication in await self._with_earlier_records(short):
-            if not replication.is_complete and (need.claim not in certain or need.claim == UNCLAIMED):
+            if not replication.has_enough and (need.claim not in certain or need.claim == UNCLAIMED):
                 is_rewritten_record = need.record is not None and is_page_claim(need.claim)
                 (self._short_records if is_rewritten_record else self._short)[replication.remote] |= need.snapshots
                 self.is_exact &= replication.exact

@@ -109,7 +109,7 @@ class Files:
         if private is None and before is not None and labels_of(before).may_be_private:
             private = bool(await self.roots.find_private([before]))
         if copies is None:
-            copies = max(owner.copies, before.copies if before else 0)
+            copies = max(owner.copies, owner.lowered_goal(before.copies) if before else 0)
         secret = self.entropy.take(SECRET_SIZE) if private else owner.keys.convergence
         return Destination(key, self.recorder.new_claim(), copies, secret, options.retain_until)
 

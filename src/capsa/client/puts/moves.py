@@ -453,9 +453,8 @@ class Mover:
                 outcomes.append(Moved(step.source, Stored.kept(step.there, copies[step.target])))
             elif versions:
                 newest = versions[-1]
-                outcomes.append(
-                    Moved(step.source, Stored.of(newest.new, newest.claim.durable, known_by), len(versions))
-                )
+                stored = Stored.of(newest.new, newest.claim.durable, known_by).with_goal(self._owner.lowered_goal)
+                outcomes.append(Moved(step.source, stored, len(versions)))
         return outcomes
 
 

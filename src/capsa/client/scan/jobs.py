@@ -148,6 +148,11 @@ class Stored(Struct, frozen=True):
             version=version_id(version),
         )
 
+    def with_goal(self, goal: Callable[[int], int]) -> Stored:
+        """Return the outcome for a new version, judged by the `goal` for the number of copies that it claims."""
+        wanted = Redundancy(goal(self.wanted - 1)).wanted
+        return replace(self, durable=min(self.durable, wanted), wanted=wanted)
+
     @classmethod
     def kept(cls, version: VersionEntry, copies: VersionCopies) -> Stored:
         """Return the outcome for a key that has the same bytes already."""

@@ -88,7 +88,7 @@ class SnapshotService:
         """`is_gone` as for `Forgetter`."""
         self._recorder = files.recorder
         self._files = SnapshotFiles(files.recorder, files.journal)
-        self._claimer = Claimer(files.recorder.link, files.recorder.signer, shape)
+        self._claimer = Claimer(files.recorder.link, files.recorder.signer, shape, files.recorder.owner.lowered_goal)
         self._forgetter = Forgetter(files.recorder, self._files, is_gone)
         self._notes = notes
 

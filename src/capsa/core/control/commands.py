@@ -15,6 +15,7 @@ from capsa.core.control import adjustments, catalog, claims, copies, members, pa
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
+from capsa.core.members.choices import CopyRule
 from capsa.core.members.named_nodes import Away
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
@@ -75,6 +76,7 @@ class Greeted(Message, frozen=True, array_like=True):
     `refusal` is what a member answered that did not admit the home. `serving` is false for a command that is the home's
     node while it runs. `version` is the build of capsa that a node runs; empty for an older one. `shut_out`: members
     hang up on this node, as on a revoked one. Claims with up to `raised_by` copies fewer get the usual number, too.
+    For claims with one of the `lowered` numbers, the usual number counts as enough.
     """
 
     code = 101
@@ -91,6 +93,12 @@ class Greeted(Message, frozen=True, array_like=True):
     large: bool = False
     shut_out: bool = False
     raised_by: Count = 0
+    lowered: Counts = ()
+
+    @property
+    def copy_rule(self) -> CopyRule:
+        """Return the owner's rule for the number of copies."""
+        return CopyRule(self.copies, self.copies - self.raised_by, self.lowered)
 
 
 class End(Message, frozen=True, array_like=True):

@@ -53,6 +53,13 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
     exact: bool = True
     """Whether `remote` is all: no member that could not be asked may have further copies."""
     released: bool = False
+    waived: Count = 0
+    """By how many copies the owner has lowered the goal. Only reports and snapshot grades allow for that."""
+
+    @property
+    def has_enough(self) -> bool:
+        """Whether the claim is live, and has as many copies on other computers as its owner asks for now."""
+        return self.claimed and self.grade is not Grade.LOST and self.remote >= self.goal - self.waived
 
     @property
     def is_complete(self) -> bool:

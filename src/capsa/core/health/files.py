@@ -244,7 +244,8 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
         return _judge_waiting(facts, facts.silent, waiting, now, is_problem=True)
     if (more := wanted - facts.others) > 0:
         sentence = f"{lack} until {'another computer joins' if more == 1 else f'{more} more computers join'}."
-        return FileJudgment(Safety.WORKING, sentence, _INVITE, is_problem=True)
+        advice = f"{_INVITE} If fewer copies are enough, run 'capsa copies {facts.others}'."
+        return FileJudgment(Safety.WORKING, sentence, advice, is_problem=True)
     if facts.pause_reason is not None:
         return FileJudgment(Safety.WORKING, f"{lack}; they will be made after the pause.", is_problem=True)
     end = f", done {tell_end(now, status.repair_seconds)}" if status.repair_seconds else ""

@@ -42,6 +42,8 @@ class HealthFacts(Struct, frozen=True):
     files: FileFacts
     findings: tuple[Finding, ...] = ()
     refusal: str = ""
+    can_recover: bool | None = True
+    """Whether the recovery words were shown, or a second computer has the keys; None if that was not recorded."""
 
 
 class Verdict(Struct, frozen=True):
@@ -69,6 +71,10 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
         status = replace(status, damaged=max(0, status.damaged - summary.damaged_own))
     copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), files.sentence, files.advice)
     findings = (copies, *check_node(status, refusal=facts.refusal, now=now.timestamp()), *facts.findings)
+    words = _check_words(facts.can_recover)
+    # Without files there is nothing to lose yet, and an upgrade must not change what scripts and monitors see.
+    reminders = words if facts.can_recover is None or files.safety is Safety.EMPTY else ()
+    findings += () if reminders else words
     wrong = [finding for finding in findings if finding.level is not Level.OK]
     # A lost catalog comes first: no other advice can be followed until it is recovered.
     told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_TOLD_MAX]
@@ -77,6 +83,9 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     if (reason := facts.files.pause_reason) is not None:  # not a finding: the files are no less safe for it
         sentence += f" Scheduled backups, repair and incoming copies are paused, because {reason.cause}."
     advice = next((finding.remedy for finding in (*told, copies) if finding.remedy), "")
+    if facts.can_recover is None:
+        advice = " ".join(filter(None, (advice, *map(_in_full, reminders))))
+    findings += tuple(replace(one, level=Level.NOTE) for one in reminders)
     problems = {Problem.COPIES: _in_full(copies)} if files.is_problem else {}
     for finding in wrong:
         if problem := _PROBLEMS.get(finding.name):
@@ -85,6 +94,16 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     reasons = [*(["No other node answers."] if is_alone else []), *map(_in_full, wrong)]
     health = "alone" if is_alone else "degraded" if wrong else "ok"
     return Verdict(safety, sentence, advice, health, tuple(reasons), problems, findings)
+
+
+def _check_words(can_recover: bool | None) -> tuple[Finding, ...]:
+    """Return a finding unless the owner can recover after the loss of this computer."""
+    remedy = "Run 'capsa kit' to print them."
+    if can_recover is None:
+        message = "Make sure that you have your 24 recovery words: capsa has no record that they were shown."
+    else:
+        message = "Your recovery words were never shown: without them, your files are lost with this computer."
+    return () if can_recover else (Finding("words", Level.WARNING, message, remedy),)
 
 
 def _in_full(finding: Finding) -> str:

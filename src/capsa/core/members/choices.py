@@ -1,14 +1,16 @@
 """What an owner has chosen since joining: the number of its copies, and new names of its computers.
 
 Claims are signed, and name the copies that were wanted then. So a higher number does not rewrite them, nor a catalog
-or a snapshot: every node reads the owner's claims through its `CopyRule`.
+or a snapshot: every node reads the owner's claims through its `CopyRule`. A lower number only changes the goal by which
+the owner's computers report. Nodes keep and repair all copies that a claim names, so that a thief who has the owner's
+keys cannot destroy copies by choosing a lower number.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Container, Iterable, Mapping
 from dataclasses import replace as with_fields
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,29 +21,60 @@ if TYPE_CHECKING:  # `ls` needs the rule, and no claims
     from capsa.core.claims import ClaimPart
 
 C = TypeVar("C", CopyChoice, Renaming)
+_RECOVERY_SECONDS: Final = 7 * 86400
 
 
 class CopyRule(Struct, frozen=True):
-    """The `usual` copies of an owner's files on other nodes, and the `lowest` number that ever was usual."""
+    """How many copies of an owner's claims are kept on other nodes, and how many count as enough."""
 
     usual: int = 0
+    """The number that the owner chose last, or else that of the network."""
     lowest: int = 0
+    """The lowest number that was ever usual."""
+    lowered: tuple[int, ...] = ()
+    """The numbers above the usual one that were usual before, in ascending order."""
 
     @classmethod
     def of(cls, founded: int, choices: Iterable[SignedBody[CopyChoice]]) -> CopyRule:
         """Return the rule of an owner with these choices, in a network that was `founded` with so many copies."""
         numbers = [founded, *(one.body.copies for one in in_order(choices))]
-        return cls(numbers[-1], min(numbers))
+        return cls(numbers[-1], min(numbers), tuple(sorted({one for one in numbers if one > numbers[-1]})))
 
     def wanted(self, claimed: int) -> int:
         """Return the copies of a claim. It never loses any; one with fewer than were ever usual was meant so."""
         return self.usual if self.lowest <= claimed < self.usual else claimed
+
+    def goal(self, claimed: int) -> int:
+        """Return the copies with which a claim is reported as complete; never more than are `wanted`."""
+        return self.usual if claimed in self.lowered else self.wanted(claimed)
+
+    def steps_to(self, chosen: int, stored: Collection[int]) -> list[int]:
+        """Return the choices, in order, after which files that were `stored` with these numbers have the `chosen` goal.
+
+        Claims carry no time, so a number follows the usual one only if it was usual once. Numbers that were given for
+        single files are therefore chosen first. Files without copies stay so, and raising never lowers a file's goal.
+        """
+        fewest = min((one for one in stored if one), default=chosen)
+        steps = [fewest] if fewest < min(chosen, self.lowest) else []
+        if chosen <= self.usual:
+            steps += sorted({one for one in stored if one > chosen} - {self.usual, *self.lowered})
+        return [*steps, chosen] if steps or chosen != self.usual else []
 
     def apply(self, part: ClaimPart) -> ClaimPart:
         """Return a part whose items have the copies that are wanted now; its signed bytes stay."""
         if self.usual == self.lowest or all(self.wanted(item.copies) == item.copies for item in part.items):
             return part
         return with_fields(part, items=tuple(replace(item, copies=self.wanted(item.copies)) for item in part.items))
+
+
+def is_recovering(added: Mapping[bytes, int], reachable: Container[bytes], now: float) -> bool:
+    """Whether an owner seems to be replacing a lost computer: one is silent, and a later one was added this week.
+
+    `added` has the Unix time at which each of the owner's computers was added.
+    """
+    recent = [node for node in added if now - added[node] < _RECOVERY_SECONDS]
+    silent = [node for node in added if node not in reachable]
+    return any(new != old and added[new] >= added[old] for new in recent for old in silent)
 
 
 def in_order(choices: Iterable[SignedBody[C]]) -> list[SignedBody[C]]:

@@ -9,6 +9,8 @@ UNPLUGGED_HINT: Final = "Plug in its disk, and try again."
 """The hint of a `NotFoundError` for a block that is not known to be lost, since a target could not be read."""
 _ON_THE_PAGE: Final = {
     r"Store files with --copies 1 or more\.": "Choose more copies under Settings.",
+    r"Run 'capsa kit' to print them\.": "Print them under First steps.",
+    r"run 'capsa copies \d+'": "lower their number under Settings",
     r"Ask for more \('owner_limit'[^)]*\)": "Ask for more space",
     r"run 'capsa revoke' for one that is lost": "remove one that is lost under Network",
     r"Run 'capsa unlock', then 'capsa doctor' to count the files\.": "Open Files to have them counted.",

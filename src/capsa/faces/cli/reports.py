@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import asdict
 
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile, remote_copies
+from capsa.core.members.choices import CopyRule
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
@@ -245,3 +246,12 @@ class PutReport(Report):
             return shown
         can_wait = outlook.is_serving and outlook.online >= copies.wanted and not self._wait
         return f"{shown}; {outlook.explain(copies.wanted)}" + ", and 'capsa wait' waits for them" * can_wait
+
+
+def warn_if_lowered(asked: int | None, rule: CopyRule, screen: Screen) -> None:
+    """Warn if `--copies` gives a number that the owner has lowered: claims with it cannot be told from older ones."""
+    if asked in rule.lowered:
+        screen.warn(
+            f"You have lowered the number of copies from {asked} to {rule.usual}. The nodes try to make {asked}, but "
+            f"stored files count as complete with {rule.usual}. Run 'capsa copies {asked}' to require {asked} again."
+        )

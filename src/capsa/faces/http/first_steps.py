@@ -17,7 +17,7 @@ from starlette.responses import Response
 
 from capsa.api import AsyncClient
 from capsa.api.desktop.preferences import Size, free_space, set_up, suggest_capacity
-from capsa.api.home.create import create_home, join, read_invite
+from capsa.api.home.create import check_is_free, found_network, join_network, read_invite, run_in_thread
 from capsa.api.home.recovery_phrase import entropy_of, find_phrase, unknown_places
 from capsa.api.keystore.kit import note_tried
 from capsa.api.members.invite_preview import InviteFacts, is_name_taken, try_card, try_invite
@@ -172,9 +172,11 @@ class FirstSteps:
         def make() -> Made:
             name, passphrase = body.name.strip(), body.passphrase or None
             if body.invite:
-                return Made(join(body.invite, self._root, name=name, passphrase=passphrase).admitted)
+                check_is_free(self._root)
+                joining = join_network(self._root, read_invite(body.invite), name=name, passphrase=passphrase)
+                return Made(run_in_thread(joining).admitted)
             copies = min(body.homes - 1, _COPIES_USUAL)
-            return Made(create_home(self._root, name=name, passphrase=passphrase, copies=copies).admitted)
+            return Made(found_network(self._root, name=name, passphrase=passphrase, copies=copies).admitted)
 
         return await self._make(call, make, body)
 

@@ -78,7 +78,7 @@ class GradeHandlers(Component):
     async def _find_summary(self) -> g.GradeSummary:
         kept, statuses, faults = await self._recall(), self._liveness.holders(), self._census.faults()
         heads, others = self._members.own_heads(), self._census.other_heads().values()
-        short = await self._on_disk(self._copies.under_replicated_lines)
+        short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
         short += [(status.durable, status.wanted) for status in await self._damage.summarize()]
         uploading = await self._on_disk(self._state.claims.any_open, sorted(self._active.all()))
         asleep = await self._on_disk(self._copies.has_asleep, statuses)
@@ -138,6 +138,7 @@ class GradeHandlers(Component):
         uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
         released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
         unasked, missing = bool(self._search.unasked), Grade.LOST if sure else Grade.UNKNOWN
+        rule = self._storage.own_rule
         is_exact = not (unasked or self._search.under_way or await self._refiller.has_uncounted_copies())
 
         def describe(place: int, claim: bytes) -> Replication:
@@ -147,7 +148,8 @@ class GradeHandlers(Component):
                 # The unasked may have what a revoked computer stored, and holders that are off for long may return.
                 grade = min(grade, Grade.UNKNOWN) if unasked or hope.offline else grade
                 remote, goal = max(0, receipts.durable - receipts.at_home), receipts.wanted - receipts.at_home
-                return Replication(grade, remote, goal, exact=is_exact)
+                waived = goal - min(goal, status.wanted - receipts.at_home) if rule.lowered else 0
+                return Replication(grade, remote, goal, exact=is_exact, waived=waived)
             found, known = watched.get(claim, (None, 0))
             if found is None or known < blocks or claim in released:
                 return Replication(missing, claimed=False, exact=sure, released=claim in released)
@@ -177,8 +179,12 @@ class GradeHandlers(Component):
     async def _count_with_absent(
         self, claims: Sequence[bytes], counted: Sequence[CopyStatus | None]
     ) -> tuple[Sequence[CopyStatus | None], Sequence[CopyStatus | None]]:
-        """Count claims again as if every member returned: by their receipts alone, and with local damage."""
-        if not any(status is not None and status.under_replicated for status in counted):
+        """Count claims again as if every member returned: by their receipts alone, and with local damage.
+
+        The first count is by the claims' own numbers, since the release check must not follow a lowered goal.
+        """
+        is_short = any(status is not None and status.under_replicated for status in counted)
+        if not (is_short or self._storage.own_rule.lowered):
             return counted, counted
         everyone = dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
         recorded, _ = await self._on_disk(self._copies.statuses, claims, everyone)

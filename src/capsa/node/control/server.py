@@ -167,6 +167,7 @@ class CommandHandlers(Component):
             node=self._config.node,
             copies=rule.usual,
             raised_by=rule.usual - rule.lowest,
+            lowered=rule.lowered,
             admitted=admitted,
             members=1 + len(self._peers.members.others()),
             settled=admitted and self._peers.gossiper.settled(),

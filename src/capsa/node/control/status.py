@@ -80,7 +80,7 @@ class StatusHandlers(Component):
             alive=states.count("alive"),
             suspect=states.count("suspect"),
             gone=states.count("gone"),
-            underreplicated=await self._on_disk(self._state.copies.under_replicated_count),
+            underreplicated=await self._on_disk(self._state.copies.under_replicated_count, storage.own_rule),
             reachable=peers.reachability.state(),
             listening=tuple(peers.listeners.addresses()),
             damaged=damaged,
@@ -116,7 +116,7 @@ class StatusHandlers(Component):
         refusing, placement = self._replication.sender.refusing(), self._replication.placement
         if not (full := placement.full()):
             return refusing
-        lines = await self._on_disk(self._state.copies.under_replicated_lines)
+        lines = await self._on_disk(self._state.copies.under_replicated_lines, self._storage.own_rule)
         wanted_elsewhere = max((wanted - 1 for _, wanted, *_ in lines), default=0)
         return refusing | full if len(placement.takers() - refusing) < wanted_elsewhere else refusing
 
@@ -168,7 +168,7 @@ class StatusHandlers(Component):
 
     async def _unfinished(self, session: Session, message: q.Unfinished, payload: memoryview) -> Answer:
         catching_up = await self._maintenance.refiller.is_catching_up()
-        lines = await self._on_disk(self._state.copies.under_replicated_summary)
+        lines = await self._on_disk(self._state.copies.under_replicated_summary, self._storage.own_rule)
         refilling = await self._on_disk(self._state.value, REFILLING)
         short, search = tuple(q.ShortLine(*line) for line in lines), self._replication.inheritance_search
         unasked = tuple(self._peers.liveness.away(search.unasked)[:LIST_MAX])

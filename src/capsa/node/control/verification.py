@@ -10,6 +10,7 @@ from itertools import takewhile
 from typing import Final
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from capsa.core.batches import batched
 from capsa.core.control.copies import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
@@ -303,6 +304,9 @@ class Verifier(Component):
         rest: tuple[int, int] = (0, 0),
     ) -> Verified:
         part, index = rest
+        rule = self._storage.own_rule
+        for block in blocks if rule.lowered else ():
+            block.redundancy = replace(block.redundancy, copies=rule.goal(block.redundancy.copies))
         for block in blocks if self._relies_on_targets else ():
             block.redundancy = Redundancy(0)  # the command judges the targets, each as a whole
         by_claim: defaultdict[int, list[_Block]] = defaultdict(list)

@@ -146,7 +146,7 @@ class Census(Component):
         """Return what is not safe. The claims of a part that want the same copies are graded as one."""
         statuses, faults, rule = self._peers.liveness.holders(), [], self._storage.copy_rule(self._config.owner)
         for digest, part in sorted(self._parts.items()):
-            for copies, claimed in zip(map(rule.wanted, part.claimed), part.claimed.values(), strict=True):
+            for copies, claimed in zip(map(rule.goal, part.claimed), part.claimed.values(), strict=True):
                 held = {node: bits | ~claimed for node, bits in part.held.items()}
                 together = ClaimRange(ClaimId(b""), 0, claimed.bit_length(), copies)
                 if grade := grade_other(together, held, statuses, home=part.home, me=self._config.node):
@@ -168,12 +168,14 @@ class Census(Component):
             if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest)):
                 first, blocks, copies = (int(str(number)) for number in numbers)
                 one = ClaimRange(ClaimId(claim), first, blocks, rule.wanted(copies))
-                grade = grade_other(one, part.held, statuses, home=part.home, me=self._config.node)
+                enough = replace(one, copies=rule.goal(copies))
+                grade = grade_other(enough, part.held, statuses, home=part.home, me=self._config.node)
+                waived = one.copies - enough.copies
                 elsewhere = {node: bits for node, bits in part.held.items() if node != part.home}
                 remote = count_copies([one], elsewhere, members)[one.claim].durable - 1
                 worst, known = found.get(claim, (Replication(grade, remote), 0))
                 found[claim] = (
-                    Replication(max(worst.grade, grade), min(worst.remote, remote), one.copies),
+                    Replication(max(worst.grade, grade), min(worst.remote, remote), one.copies, waived=waived),
                     known + blocks,
                 )
         return found

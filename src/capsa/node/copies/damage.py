@@ -52,11 +52,11 @@ class KnownDamage(Component):
     async def count(
         self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
-        """Return what `CopyRecords.statuses` does, without the local copies that are known to be damaged."""
+        """Return `CopyRecords.statuses` by the owner's goal, without local copies that are known to be damaged."""
         damaged: dict[bytes, int] = {}
         if blocks := set(await self._damaged_here()):
             damaged = {part.digest: _bits_in(part, blocks) async for part in self._parts_of(claims)}
-        return await self._on_disk(self._copies.statuses, claims, statuses, damaged)
+        return await self._on_disk(self._copies.statuses, claims, statuses, damaged, self._storage.own_rule)
 
     async def summarize(self) -> list[CopyStatus]:
         """Return the copies of all claims that lack some, and that use a damaged block of this store."""

@@ -3,6 +3,7 @@
 `capsa.core.copies.holder_status` decides how many copies that makes, by which nodes are present at that moment. Every
 part that this home signed stays known here, with its holders, until all its claims are released. Those that were
 under-replicated when last counted are also listed in `short`: the replicator's queue, and what `status` counts.
+Methods that are given a `rule` report by the owner's goal, which may be lower than the number that is repaired.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from typing import Final, cast
 
 import apsw
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.claims import PAGE_MARK, ClaimPart
 from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, count_copies
@@ -66,6 +68,13 @@ _ALONE: Final = f"""
 SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE copies=0
     EXCEPT SELECT claim FROM offloaded WHERE size<>{WAITING} UNION SELECT claim FROM short WHERE durable=0
 """
+_BELOW_GOAL: Final = """
+(SELECT * FROM (SELECT claim, part, durable, wanted - CASE WHEN copies IN ({lowered}) THEN copies - {usual} ELSE 0 END
+    AS wanted FROM (SELECT *, wanted - NOT EXISTS (SELECT 1 FROM offloaded WHERE offloaded.claim = short.claim
+        AND offloaded.part = (SELECT number FROM parts WHERE digest = short.part) AND size = {shed}) AS copies
+    FROM short)) WHERE durable < wanted)
+"""
+_AS_CLAIMED: Final = CopyRule()
 _HELD_BY: Final = """
 SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = asked.value JOIN parts ON number = part
 """
@@ -290,6 +299,7 @@ class CopyRecords:
         claims: Sequence[bytes],
         statuses: Mapping[NodeId, HolderStatus],
         damaged: Mapping[bytes, int] | None = None,
+        rule: CopyRule = _AS_CLAIMED,
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
         """Return the copies of each claim, None of those not counted here; and the offline nodes that have some.
 
@@ -298,7 +308,8 @@ class CopyRecords:
         damaged_in: dict[object, int] = {self._number(digest): bits for digest, bits in (damaged or {}).items()}
         ranges: defaultdict[object, list[ClaimRange]] = defaultdict(list)
         for part, *line in self.database.among(_ASKED, claims):
-            ranges[part].append(_range(line))
+            one = _range(line)
+            ranges[part].append(replace(one, copies=rule.usual) if one.copies in rule.lowered else one)
         held: defaultdict[object, dict[NodeId, int]] = defaultdict(dict)
         offline: set[NodeId] = set()
         for part, node, bits in self.database.among(_HELD, claims):
@@ -364,9 +375,9 @@ class CopyRecords:
         [part] = self.database.blobs(sql, after) or [b""]
         return part, self.database.blobs("SELECT claim FROM short WHERE part=? AND durable=0", part)
 
-    def under_replicated_count(self) -> int:
+    def under_replicated_count(self, rule: CopyRule = _AS_CLAIMED) -> int:
         """Return how many claims are under-replicated."""
-        return int(str(self.database.rows("SELECT count(DISTINCT claim) FROM short")[0][0]))
+        return int(str(self.database.rows(f"SELECT count(DISTINCT claim) FROM {_short(rule)}")[0][0]))
 
     def alone_count(self, present: Container[NodeId]) -> int:
         """Return how many claims have blocks that none of the nodes that are `present` has, as far as is known."""
@@ -382,14 +393,14 @@ class CopyRecords:
                     found.add(one.claim)
         return len(found)
 
-    def under_replicated_lines(self) -> list[tuple[int, ...]]:
+    def under_replicated_lines(self, rule: CopyRule = _AS_CLAIMED) -> list[tuple[int, ...]]:
         """Return a line for each part with under-replicated claims.
 
         It has their least durable and most wanted copies, their number, the sum of their copies, and the part's number.
         """
         rows = self.database.rows(
             "SELECT min(durable), max(wanted), count(*), sum(durable),"
-            " ifnull((SELECT number FROM parts WHERE digest = part), 0) FROM short GROUP BY part"
+            f" ifnull((SELECT number FROM parts WHERE digest = part), 0) FROM {_short(rule)} GROUP BY part"
         )
         return [tuple(int(str(value)) for value in row) for row in rows]
 
@@ -412,11 +423,11 @@ class CopyRecords:
                 return True
         return False
 
-    def under_replicated_summary(self) -> list[tuple[int, int, int]]:
+    def under_replicated_summary(self, rule: CopyRule = _AS_CLAIMED) -> list[tuple[int, int, int]]:
         """Return (durable, wanted, claims) of at most 64 kinds of under-replicated claims, the worst first."""
         rows = self.database.rows(
             "SELECT durable, wanted, count(*) FROM"
-            " (SELECT claim, min(durable) AS durable, wanted FROM short GROUP BY claim)"
+            f" (SELECT claim, min(durable) AS durable, wanted FROM {_short(rule)} GROUP BY claim)"
             " GROUP BY durable, wanted ORDER BY wanted - durable DESC, durable LIMIT 64"
         )
         return [(int(str(durable)), int(str(wanted)), int(str(claims))) for durable, wanted, claims in rows]
@@ -443,6 +454,12 @@ class CopyRecords:
                 sql = "INSERT INTO short SELECT value, ?2, ?3, ?4 FROM carray(?1)"
                 self.database.among(sql, sorted(some), digest, status.durable, status.wanted)
         return found
+
+
+def _short(rule: CopyRule) -> str:
+    """Return the table `short` in SQL, with the owner's goal as `wanted`, and without the claims that reach it."""
+    lowered = ",".join(map(str, rule.lowered))
+    return _BELOW_GOAL.format(lowered=lowered, usual=rule.usual, shed=SHED) if lowered else "short"
 
 
 def _mark_of(rule: CopyRule) -> bytes:

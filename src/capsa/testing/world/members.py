@@ -333,7 +333,9 @@ class Circle:
             link = HomeLink(dial)
             try:
                 facts = await link.ask(Greet(), Greeted)
-                owner = Owner(member.keys, self._network, member.device.node, facts.copies, facts.raised_by)
+                owner = Owner(
+                    member.keys, self._network, member.device.node, facts.copies, facts.raised_by, facts.lowered
+                )
                 files = Files(
                     link,
                     owner,

@@ -39,7 +39,7 @@ from capsa.faces.cli.keys.unattended import offer_passphrase_file
 from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
-from capsa.faces.cli.reports import PutReport
+from capsa.faces.cli.reports import PutReport, warn_if_lowered
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
@@ -219,6 +219,7 @@ async def _back_up(
     connection: HomeConnection, path: str, key: str | None, how: BackupArguments, screen: Screen
 ) -> Exit:
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
+    warn_if_lowered(how.get("copies"), connection.facts.copy_rule, screen)
     with Progress(screen, "backup") as progress:
         files = PutReport(screen, await ask_outlook(connection), many=True, dry_run=dry_run)
 

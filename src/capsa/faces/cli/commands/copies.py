@@ -13,8 +13,10 @@ from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "It takes the place of the network's number, on all your computers. A higher one also holds for stored files and "
-    "snapshots: the nodes make the copies, and 'capsa wait' waits for them. Without N, shows the number."
+    "The number applies on all your computers, and also to stored files and snapshots, except to files stored with "
+    "--copies 0. If you raise it, the nodes make the copies, and 'capsa wait' waits for them. If you lower it, stored "
+    "files count as complete with fewer copies, but keep the copies that they were stored with. Without N, the "
+    "command shows the number."
 )
 EXAMPLES: Final = (
     ("capsa copies", "show the number"),

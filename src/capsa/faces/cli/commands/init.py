@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from argparse import ArgumentParser, Namespace
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.create import check_is_free, create_home
+from capsa.api.home.create import check_is_free, found_network
+from capsa.api.home.folder import note_words_shown
 from capsa.api.results import NewHome, RecoveredHome
-from capsa.core.members.statements import check_name
+from capsa.api.runtime import ThreadWorkers
+from capsa.core.members.statements import COPIES_MAX, check_name
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.keys.passphrases import new_passphrase
+from capsa.faces.cli.keys.prompts import ask_shown, somebody_is_there
 from capsa.faces.cli.options import PASSPHRASE, add_keys
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, is_terminal
+from capsa.faces.cli.runner import run
 
 _WORDS_A_LINE: Final = 6
+_COPIES_UNASKED: Final = 3
 
 EXPLANATION: Final = (
     "The command prints 24 recovery words. Write them down and keep them secret: you need them to recover your files "
@@ -30,18 +38,49 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
-    parser.add_argument("--copies", default="3", metavar="N", help="copies on other nodes (default 3)")
+    parser.add_argument("--copies", metavar="N", help="copies on other computers (default: ask at a terminal, else 3)")
     add_keys(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
     """Make a home and a network."""
     root = free_place(options)
-    copies = whole_number(options.copies, "--copies")
+    copies = None if options.copies is None else whole_number(options.copies, "--copies")
     name = check_name(options.name)  # before the passphrase is asked for
-    show_new_home(create_home(root, name=name, passphrase=new_passphrase(options, screen), copies=copies), screen)
+    passphrase = new_passphrase(options, screen)
+    if copies is None:
+        copies = run(_ask_for_copies(screen)) if _was_typed(screen) else _COPIES_UNASKED
+    show_new_home(found_network(root, name=name, passphrase=passphrase, copies=copies), screen)
     screen.say("\nBack up to a disk with 'capsa backup FOLDER --to DISK'; 'capsa recover --from DISK' reads it later.")
     screen.say("To keep copies at friends, start the node with 'capsa up'; then invite them with 'capsa invite'.")
+
+
+def _was_typed(screen: Screen) -> bool:
+    """Whether a person typed this command at a terminal.
+
+    A script may have the terminal, too, but only an interactive shell gives each command its own process group.
+    """
+    is_plain = not (screen.json or screen.quiet) and is_terminal(sys.stdin) and is_terminal(sys.stdout)
+    return is_plain and os.getpgrp() == os.getpid() and somebody_is_there()
+
+
+async def _ask_for_copies(screen: Screen) -> int:
+    screen.say("Each file is copied to other computers: choose 1 for two households or a backup disk, 2 for three")
+    screen.say("households, and 3 for more. You can change the number later with 'capsa copies'.")
+    with closing(ThreadWorkers()) as workers:
+        while True:
+            answer = await ask_shown("Copies on other computers [1]: ", workers, instead="Give --copies.") or "1"
+            if answer in map(str, range(COPIES_MAX + 1)):
+                return int(answer)
+            screen.say(f"Type a number from 0 to {COPIES_MAX}.")
+
+
+def note_printed(root: Path) -> None:
+    """Remember that the recovery words were printed on stdout, unless that is the null device."""
+    with suppress(OSError, ValueError):  # a program may have replaced stdout with an object that is no file
+        if os.path.samestat(os.fstat(sys.stdout.fileno()), Path(os.devnull).stat()):
+            return
+    note_words_shown(root)
 
 
 def free_place(options: Namespace) -> Path:
@@ -59,6 +98,7 @@ def show_new_home(home: NewHome, screen: Screen, **more: object) -> None:
     words = home.phrase.split()
     for start in range(0, len(words), _WORDS_A_LINE):
         screen.result("  " + " ".join(words[start : start + _WORDS_A_LINE]))
+    note_printed(Path(home.home))
     screen.say("\nWhen others have joined, 'capsa kit' makes a page to print, with these words and members' addresses.")
 
 

@@ -10,12 +10,14 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
+from capsa.api.home.folder import note_words_shown
 from capsa.api.home.new_files import check_new, write_new_file
 from capsa.api.keystore.kit import make_kit
 from capsa.core.ids import format_id
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card
 from capsa.faces.cli.commands.card import note_loneliness
+from capsa.faces.cli.commands.init import note_printed
 from capsa.faces.cli.drawing.codes import code_rows
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
 from capsa.faces.cli.options import add_keys, expanded
@@ -62,8 +64,10 @@ async def main(options: Namespace, screen: Screen) -> None:
     note_loneliness(made.card, screen)
     if path is None:
         _show(made, form, screen)
+        note_printed(context.home.root)
         return
     write_new_file(path, _rendered(made, form).encode())
+    note_words_shown(context.home.root)
     screen.document({"path": str(path.absolute()), "format": form})
     screen.say(
         f"{path}: print it, keep the paper safe, and delete the file. Anyone who has it can read all your files."

@@ -39,7 +39,7 @@ from capsa.faces.cli.inputs import STDIN, whole_number
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, one_line
-from capsa.faces.cli.reports import PutReport
+from capsa.faces.cli.reports import PutReport, warn_if_lowered
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -234,6 +234,7 @@ async def _put_once(
     connection: HomeConnection, options: Namespace, sources: PutSources, how: PutOptions, screen: Screen
 ) -> PutReport:
     facts, dry_run = connection.facts, options.dry_run
+    warn_if_lowered(how.copies, facts.copy_rule, screen)
     wanted = Redundancy(facts.copies if how.copies is None else how.copies).wanted
     with Progress(screen, "put", sources.size) as progress:
         report = PutReport(

@@ -20,6 +20,9 @@ const PAUSE_MS = 1000;
 const UPLOADING = { safety: "working", sentence: "Files are being stored.", advice: "Keep this page open." };
 const SILENT = "The node on this computer does not answer: nothing is kept safe now.";
 
+// The place where the advice can be followed.
+const placeFor = ({ advice, others }) => advice?.includes("under First steps") ? "#/welcome/" : others === 0 ? "#/backups/" : "#/network/";
+
 // Keep the sentence in `place` true for as long as the page is open.
 export function showHealth(place) {
   let shown = "";
@@ -56,7 +59,7 @@ export function showHealth(place) {
     const drill = told.drilled && safety === "safe" && h("small", { class: "quiet" }, ` A trial recovery passed on ${day(told.drilled)}.`);
     const [look, picture] = LOOKS[safety] ?? LOOKS.risk;
     place.replaceChildren(...(sentence
-      ? [h("a", { class: `health ${look}`, href: told.others === 0 ? "#/backups/" : "#/network/", "data-safety": safety }, icon(picture), h("span", {}, text, drill))]
+      ? [h("a", { class: `health ${look}`, href: placeFor(told), "data-safety": safety }, icon(picture), h("span", {}, text, drill))]
       : []));
   }
 

@@ -22,6 +22,12 @@ const BEGUN = "homecoming"; // in the browser's storage, from "I lost my compute
 const changed = () => dispatchEvent(new Event("capsa:changed"));
 const isActive = (job) => job?.state === "waiting" || job?.state === "running";
 
+// Whether this computer's recovery is unfinished: no computer is replaced yet, or folders wait to be restored.
+export async function isRecovering() {
+  const { backups = [] } = await recentStatus().catch(() => ({}));
+  return location.hash.startsWith("#/homecoming") || Boolean(localStorage.getItem(BEGUN)) || backups.some(({ state }) => state === "paused");
+}
+
 // Keep the way here in `place`, while a folder is not backed up since its computer was lost.
 export function showOffer(place) {
   let shown = "";

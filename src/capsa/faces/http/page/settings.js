@@ -3,6 +3,7 @@
 import { call } from "./api.js";
 import { askForm, button, empty, field, h, keepShowing, notify, notifyProblem } from "./dom.js";
 import { follow } from "./events.js";
+import { isRecovering } from "./homecoming.js";
 import { allowUnattended, changePassphrase, removePassphrase } from "./passphrase.js";
 import { letPhoneIn } from "./phones.js";
 import { describeKey, makeKey, removeKey } from "./programs.js";
@@ -44,7 +45,7 @@ const space = ({ capacity, used, free, in_bucket }, { copies, holders, suggested
     `${in_bucket ? "This computer stores in a bucket, which may be billed by size." : `This disk has ${size(free)} free.`} Give about as much as you store yourself, for each of your copies. If you give less than is used, nothing is deleted before it is safe elsewhere.`,
     "Gigabytes", { type: "number", min: 0, max: 1e7, step: "any", value: Number((capacity / 1e9).toPrecision(4)) }, (value) => change({ capacity: Math.round(value * 1e9) })),
   single("Copies of your files", `On ${count(copies, "other computer")}, besides this one.${suggested > copies ? ` ${suggested} would be safer.` : ""}`,
-    `${count(holders, "other computer offers", "other computers offer")} space. More copies are also made of all that you have stored.`,
+    `${count(holders, "other computer offers", "other computers offer")} space. The number also applies to the files that you have stored. A lower number deletes none of their original copies.`,
     "Other computers", { type: "number", min: 1, max: 64, value: Math.max(suggested, 1) }, (value) => call("PUT", "/settings/copies", { copies: Number(value) })));
 
 const line = ({ limit_upload: limit, paused_until: paused }, router) => group("Internet",
@@ -91,14 +92,15 @@ const computer = ({ name, passphrase, place }) => group("This computer",
 export function suggestCopies(place) {
   let shown = 0;
   async function look() {
-    const { copies, suggested, holders } = await call("GET", "/settings/copies").catch(() => ({}));
-    const better = suggested > Math.max(copies, Number(localStorage.getItem(DECLINED))) ? suggested : 0;
-    if (better === shown) return;
-    shown = better;
-    place.replaceChildren(!better ? "" : h("div", { class: "sheet actions" }, `${count(holders, "other computer")} can keep your files now. So far, each file is copied to ${copies || "none"} of them.`,
+    const { copies, suggested, reachable } = await call("GET", "/settings/copies").catch(() => ({}));
+    const better = suggested > Math.max(copies, Number(localStorage.getItem(DECLINED))) && !(await isRecovering()) ? suggested : 0;
+    const offer = better && `${better} ${reachable} ${copies}`;
+    if (offer === shown) return;
+    shown = offer;
+    place.replaceChildren(!better ? "" : h("div", { class: "sheet actions" }, `${count(reachable, "other computer")} can keep your files now. So far, each file is copied to ${copies || "none"} of them.`,
       h("div", { class: "actions" }, act("No, thanks", () => localStorage.setItem(DECLINED, better), { look: "plain" }),
         act(`Copy to ${better}`, () => call("PUT", "/settings/copies", { copies: better }), { look: "primary" }))));
   }
-  addEventListener("capsa:changed", look);
+  for (const event of ["capsa:changed", "hashchange"]) addEventListener(event, look);
   follow("/events", ["node"], look, look);
 }

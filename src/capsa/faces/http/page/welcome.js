@@ -138,7 +138,7 @@ function firstFile() {
   async function find() {
     const { holders } = await call("GET", `/holders/${stored.split("/").map(encodeURIComponent).join("/")}`);
     const away = holders.filter((holder) => !holder.here);
-    text.textContent = away.length ? `${stored.slice(7)} is safe at ${names(away)}'s.` : `${stored.slice(7)} is stored on this computer. It is copied as soon as another member is online.`;
+    text.textContent = away.length ? `${stored.slice(7)} has a copy at ${names(away)}'s.` : `${stored.slice(7)} is stored on this computer. It is copied as soon as another member is online.`;
     element.dataset.safe = away.length > 0;
     return away.length;
   }

@@ -15,6 +15,7 @@ from starlette.responses import HTMLResponse, Response
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.kit import are_words_of, note_tried, tried_at
+from capsa.api.open_home import unshown_kit_of
 from capsa.api.runtime import SystemClock
 from capsa.api.web.endpoint import link_of
 from capsa.core.ids import format_id
@@ -92,7 +93,7 @@ async def get_kit(call: Call) -> Response:
 @routes.add("POST", "/api/v1/kit/try")
 async def try_words(call: Call, body: TypedWords) -> Judged:
     """Check recovery words."""
-    right = are_words_of(await call.client.kit(to_print=False), body.words)
+    right = are_words_of(await unshown_kit_of(call.client), body.words)
     if right:
         note_tried(call.root, SystemClock())
     return Judged(right)
