@@ -169,7 +169,8 @@ def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
         idle,
     ]
     [(ours, restics)] = re.findall(r"^\| tree, first backup: [^|]*\| ([\d.]+);[^|]*\| ([\d.]+);", text, re.MULTILINE)
-    assert f"{float(ours) / float(restics):.2f} times restic's room" in (ROOT / "README.md").read_text("utf-8")
+    more = float(ours) / float(restics) - 1
+    assert f"{more:.0%} more storage than in restic" in (ROOT / "README.md").read_text("utf-8")
 
 
 def _shell_commands(page: Path) -> list[list[str]]:

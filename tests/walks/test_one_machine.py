@@ -1,4 +1,4 @@
-"""The README's first walk: several homes on one machine."""
+"""The tutorial's network on one machine."""
 
 from __future__ import annotations
 
@@ -8,15 +8,16 @@ from pathlib import Path
 import pytest
 
 from tests.walks.machines import Machine
-from tests.walks.pages import README, walk
+from tests.walks.pages import ROOT, walk
+from tests.walks.test_three_machines import same_tree
 from tests.walks.walking import walking
 
 
 @pytest.mark.full
 def test_a_newcomer_tries_it_out_on_one_machine(tmp_path: Path) -> None:
     here = Machine(tmp_path / "here")
-    shutil.copy(README, here.folder)
+    shutil.copytree(ROOT / "docs", here.folder / "docs")
     with walking({"here": here}) as walker:
         walker.walk(walk("one machine"))
-        assert (here.folder / "back.md").read_bytes() == README.read_bytes()
+        assert same_tree(here.folder / "docs", here.folder / "back" / "docs")
         assert [ended.code for ended in walker.interrupt("here")] == [0, 0]

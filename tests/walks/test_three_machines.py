@@ -18,9 +18,8 @@ from tests.walks.pages import walk
 from tests.walks.walking import Walker, walking
 
 TUTORIAL = walk("three machines")
-SEA, FILM = noise(2_500_000), noise(9_000_000)
 PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
-ASKED = {"init": 2, "unlock": 1, "join": 2, "recover": 1, "get": 1}
+ASKED = {"init": 2, "unlock": 1, "join": 2, "recover": 2, "resume": 1}
 """Which commands of the walk ask a person, and how often at most; no other does."""
 
 
@@ -39,19 +38,10 @@ def street(tmp_path: Path) -> Iterator[Lan]:
 def belongings(folder: Path) -> None:
     """What a person has in their home folder."""
     (folder / "photos" / "2024").mkdir(parents=True)
-    (folder / "photos" / "sea.jpg").write_bytes(SEA)
-    (folder / "better.jpg").write_bytes(noise(2_600_000))
+    (folder / "photos" / "sea.jpg").write_bytes(noise(2_500_000))
     (folder / "photos" / "2024" / "größer 🌊.jpg").write_bytes(noise(70_000))
     (folder / "photos" / "2024" / "latest").symlink_to("größer 🌊.jpg")
     (folder / "photos" / "empty").mkdir()
-    (folder / "letters").mkdir()
-    (folder / "letters" / "to ben.txt").write_text("Salve!")
-    (folder / "letters" / "draft.tmp").write_text("not to be kept")
-    (folder / "music").mkdir()
-    (folder / "music" / "song").write_bytes(noise(300_000))
-    (folder / "film.mkv").write_bytes(FILM)
-    (folder / ".capsa-passphrase").write_text("ann keeps every scroll\n")
-    (folder / ".capsa-passphrase").chmod(0o600)
 
 
 def same_tree(one: Path, other: Path) -> bool:
@@ -81,14 +71,9 @@ def test_three_people_keep_each_others_files_and_one_loses_her_laptop(tmp_path: 
     with walking(machines) as walker:
         walker.set_up(*machines)
         walker.walk(TUTORIAL[:lost])
-        assert (machines["ann"].folder / "again.jpg").read_bytes() == SEA
 
         kept = lose_the_laptop(walker, tmp_path)
-        words = {
-            "24 recovery words: ": the_phrase(walker),
-            "Enter for none: ": "",
-        }
-        machines["new laptop"] = street.machine("new laptop", answers("ann") | words)
+        machines["new laptop"] = street.machine("new laptop", answers("ann"))
         walker.set_up("new laptop")
         walker.walk(TUTORIAL[lost:])
         assert same_tree(kept / "photos", machines["new laptop"].folder / "photos")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -17,6 +16,7 @@ from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
 from tests.faces.cli.commands.test_backup_changes import reasons
 from tests.restores.oracle import describe
+from tests.walks.pages import example
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.gate
@@ -158,9 +158,7 @@ def test_the_client_has_the_same_options(ann):
 
 @pytest.mark.big
 def test_the_recipe_of_the_manual_imports_a_restic_history(ann):
-    [recipe] = re.findall(
-        r"```bash\n(.*?)```", (Path(__file__).parents[4] / "docs" / "guides" / "backup.md").read_text(), re.DOTALL
-    )
+    recipe = example("import from restic")
     environment = os.environ | {"RESTIC_REPOSITORY": "repo", "RESTIC_PASSWORD": "dummy", "HOME": str(ann.folder)}
     environment |= {
         "CAPSA_HOME": str(ann.home),
