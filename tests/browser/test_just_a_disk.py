@@ -98,7 +98,7 @@ def recover(page, disk, words):
     expect(page.get_by_label("Folder", exact=True)).not_to_have_value("", timeout=PATIENCE_MS)
     page.get_by_label("Folder", exact=True).fill(str(disk))
     press(page, "Use this folder")
-    expect(page.get_by_label("Folder on the disk")).to_have_value(str(disk), timeout=PATIENCE_MS)
+    expect(page.get_by_label("Folder on the disk", exact=True)).to_have_value(str(disk), timeout=PATIENCE_MS)
     page.get_by_label("A name for this computer").fill("new laptop")
     check_accessible(page)
     press(page, "Find my files")
