@@ -18,7 +18,7 @@ _VARYING: Final = {
     "TOKEN": r"\bcapsa(?:-[a-z]+)?:[a-z0-9]{8,}",
     "DATE": rf"\b\d{{4}}-\d\d-\d\d|\b(?:Mon|Tues|Wednes|Thurs|Fri|Satur|Sun)day\b|\b\d\d? {_MONTH}(?: \d{{4}})?",
     "ADDRESS": r"\b\d+\.\d+\.\d+\.\d+(?::\d+)?",
-    "TIME": r"\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?",
+    "TIME": r"T\d{6}Z|\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?",
     "SIZE": rf"\b{_NUMBER} ?(?:[kKMGT]i?B|B|bytes?)\b(?:/s)?",
     "AGO": rf"\b(?:just now|(?:{_NUMBER}|an?) (?:s|min|seconds?|minutes?) ago)\b",
     "DURATION": rf"\b{_NUMBER} ?(?:ms|s|min|h|seconds?|minutes?)\b",
