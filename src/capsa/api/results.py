@@ -179,7 +179,10 @@ class OffloadedFile(Struct, frozen=True):
 
 
 class TrashEntry(Struct, frozen=True):
-    """A removed version that may still be restored: `state` is whole, partly or gone; `until` when, if it is known."""
+    """A removed version that may still be restored; `until` when, if that is known.
+
+    `state` is whole, partly or gone; or unknown, if blocks are missing and a computer did not answer.
+    """
 
     key: str
     number: int
@@ -415,7 +418,8 @@ class Loss(Struct, frozen=True):
 
     `others` are the last copies of other members' files; there may be more unless `others_counted`.
     `offloaded_short` files want more copies than other computers stay. Of `metadata` blocks, which open the catalog and
-    the snapshots, no node that stays and answers has a copy.
+    the snapshots, no node that stays and answers has a copy. `silent` names the computers that did not answer, and may
+    have the `unknown` files or that metadata.
     """
 
     nodes: tuple[Peer, ...]
@@ -434,6 +438,7 @@ class Loss(Struct, frozen=True):
     others_counted: bool = False
     offloaded_short: int = 0
     metadata: int = 0
+    silent: tuple[str, ...] = ()
 
     @property
     def endangered(self) -> int:

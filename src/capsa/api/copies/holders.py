@@ -41,6 +41,8 @@ class Holders(Struct, frozen=True):
     key: str
     blocks: int
     holders: tuple[Holder, ...]
+    unchecked: tuple[str, ...] = ()
+    """As in `FileProof`."""
 
 
 class FileProof(Struct, frozen=True):
@@ -60,6 +62,8 @@ class FileProof(Struct, frozen=True):
     """How many blocks have no local copy, though `copies` count them as this computer's."""
     is_alone: bool = False
     """Whether the network has no other node."""
+    unchecked: tuple[str, ...] = ()
+    """The names of the nodes that did not answer, if fewer copies were proven than are wanted."""
 
 
 async def describe(connection: HomeConnection, key: str) -> File:
@@ -92,8 +96,9 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
     )
     copies = recorded if own or recorded.counted else await count_holdings(link, found, holdings, home=home)
     targets = tuple(line.name for line in await ask_targets(connection) if has_version(line, found))
+    is_alone, unchecked = peers.keys() <= {home}, holdings.silent.values() if holdings.least < copies.wanted else ()
     return FileProof(
-        copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, peers.keys() <= {home}
+        copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, is_alone, (*unchecked,)
     )
 
 
@@ -101,4 +106,4 @@ async def find_holders(connection: HomeConnection, key: str, version: str | None
     """Return the holders that `prove_file` finds."""
     proof = await prove_file(connection, spellings(key), version)
     proven = sorted(proof.proven, key=lambda one: (not one.here, -(one.blocks or 0), one.name))
-    return Holders(proof.copies.version.key, proof.blocks, (*proven, *proof.silent))
+    return Holders(proof.copies.version.key, proof.blocks, (*proven, *proof.silent), proof.unchecked)

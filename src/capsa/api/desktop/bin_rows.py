@@ -22,7 +22,7 @@ class BinRow(Struct):
     """A removed file, or a folder of which nothing is left; the `key` of that ends in a slash.
 
     Its `files` have `size` bytes, and the last was `removed` then. All stay at least `until` then, if that is known.
-    `state` is whole, partly or gone.
+    `state` is whole, partly, gone or unknown.
     """
 
     key: str
@@ -38,6 +38,8 @@ class BinRows(Struct, frozen=True):
 
     rows: tuple[BinRow, ...]
     next: str | None = None
+    silent: tuple[str, ...] = ()
+    """The names of the computers that did not answer, and may have more."""
 
 
 class TakenBack(Struct):
@@ -52,19 +54,19 @@ class TakenBack(Struct):
 async def list_rows(connection: HomeConnection, folder: str = "", *, after: str = "", limit: int) -> BinRows:
     """List what was removed in a folder, by default anywhere."""
     contents, prefix = await connection.contents(), Selection.of(folder).prefix
-    rows, last = list[BinRow](), ""
-    async for entry in list_bin(connection, prefix_spellings(prefix), after):
+    rows, last, silent = list[BinRow](), "", set[str]()
+    async for entry in list_bin(connection, prefix_spellings(prefix), after, on_silent=silent.update):
         if entry.key == last:  # an older version
             continue
         if not (rows and rows[-1].key.endswith(SEPARATOR) and entry.key.startswith(rows[-1].key)):
             if len(rows) == limit:
-                return BinRows(tuple(rows), last)
+                return BinRows(tuple(rows), last, tuple(sorted(silent)))
             key = await _row_key(contents, entry, prefix)
             rows = [row for row in rows if row.key != key]  # it was stored empty, and filled later
             rows.append(BinRow(key, entry.state, until=entry.until))
         _add(rows[-1], entry)
         last = entry.key
-    return BinRows(tuple(rows))
+    return BinRows(tuple(rows), None, tuple(sorted(silent)))
 
 
 async def _row_key(contents: Contents, entry: BinDetails, prefix: str) -> str:
@@ -78,7 +80,8 @@ async def _row_key(contents: Contents, entry: BinDetails, prefix: str) -> str:
 def _add(row: BinRow, entry: BinDetails) -> None:
     row.files += entry.kind != "folder"
     row.size += entry.size
-    row.state = row.state if row.state == entry.state else "partly"
+    if row.state != entry.state:
+        row.state = "unknown" if "unknown" in (row.state, entry.state) else "partly"
     row.removed = max(filter(None, (row.removed, entry.removed)), default=None)
     row.until = row.until and entry.until and min(row.until, entry.until)
 

@@ -22,7 +22,7 @@ from capsa.api.results import FailedFile, Loss, RemovedFile, SkippedFile, TrashE
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_backed_up
 from capsa.client.batches import abatched
-from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
+from capsa.client.bin.listing import BinState, OnSilent, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick_removed, version_id
@@ -63,11 +63,16 @@ class BinDetails(TrashEntry, frozen=True, kw_only=True):
     hidden: bool = False
 
 
-async def list_bin(connection: HomeConnection, prefix: Spellings, after: str = "") -> AsyncIterator[BinDetails]:
-    """Yield the removed versions that may still be restored, by their keys, from behind `after` on."""
+async def list_bin(
+    connection: HomeConnection, prefix: Spellings, after: str = "", *, on_silent: OnSilent = lambda names: None
+) -> AsyncIterator[BinDetails]:
+    """Yield the removed versions that may still be restored, by their keys, from behind `after` on.
+
+    `on_silent` gets the names of the computers that did not answer, and may have more.
+    """
     contents, now = await connection.contents(), connection.clock.now()
     begin = await contents.spelling(prefix, prefix=True)
-    async for binned in list_binned(connection.link, contents, begin, now=now, after=after):
+    async for binned in list_binned(connection.link, contents, begin, now=now, after=after, on_silent=on_silent):
         version = binned.removed.version
         yield BinDetails(
             version.key,
@@ -281,6 +286,6 @@ async def _find_under(connection: HomeConnection, contents: CurrentContents, key
             yield [*hidden]
         batch = [one for view in some if not view.hidden for one in removed_of(view, contents)[:1]]
         yield [
-            SkippedFile(one.removed.version.key, one.state) if one.state is BinState.GONE else one.removed.version
+            one.removed.version if one.blocks.found else SkippedFile(one.removed.version.key, one.state)
             for one in await examine(connection.link, batch, now=connection.clock.now())
         ]

@@ -19,6 +19,7 @@ from capsa.api.results import LastCopies, Loss, peer_of
 from capsa.api.targets.listing import ask_sole_targets
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, list_binned
+from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies
 from capsa.client.copies.forecast import Remains, forecast, prove_remains
 from capsa.client.link import HomeLink
@@ -26,7 +27,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.status import Holders
 from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
@@ -36,15 +37,16 @@ _NAMED_MAX: Final = 8
 
 
 class LossCount:
-    """Adds up what would be left of versions. Unless `all_answer`, a silent node may have what no other proves.
+    """Adds up what would be left of versions.
 
     `holders` other computers stay that keep copies; None if this one goes.
     """
 
-    def __init__(self, *, all_answer: bool, holders: int | None = None) -> None:
-        self._all_answer = all_answer
+    def __init__(self, *, holders: int | None = None) -> None:
         self._holders = holders
         self._counts = Counter[str]()
+        self.silent = set[str]()
+        """The names of the nodes that did not answer, and may have what no other node has."""
         self._names: dict[bool, dict[str, None]] = {False: {}, True: {}}
         """Some keys without a copy, by whether they can still be read."""
 
@@ -58,7 +60,8 @@ class LossCount:
             if copies.offloaded and copies.present and self._holders is not None:
                 counts["offloaded_short"] += copies.wanted > self._holders
         if not copies.present:
-            counts[kind if not copies.durable and (left.certain or self._all_answer) else "unknown"] += 1
+            counts[kind if left.is_lost else "unknown"] += 1
+            self.silent.update(() if left.is_lost else left.silent)
             counts["fetchable"] += left.readable
             counts["fetchable_size"] += copies.version.size if left.readable else 0
             if len(names := self._names[left.readable]) < _NAMED_MAX:
@@ -67,7 +70,7 @@ class LossCount:
     def result(self) -> Loss:
         """Return the sums, without nodes."""
         names = tuple(self._names[False] | self._names[True])[:_NAMED_MAX]
-        return replace(Loss((), 0, 0, 0, 0, 0), names=names, **self._counts)
+        return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=tuple(sorted(self.silent)), **self._counts)
 
 
 async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss:
@@ -76,7 +79,7 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     peers, contents = await ask_peers(link), await connection.contents()
     staying = [peer for peer in peers if peer.node not in nodes]
     holders = None if home in nodes else sum(peer.node != home and peer.capacity > 0 for peer in staying)
-    count = LossCount(all_answer=all(peer.state == "alive" for peer in staying), holders=holders)
+    count = LossCount(holders=holders)
     needed, targets = await NeededData.open(link, contents), await ask_sole_targets(connection)
     async for batch in abatched(_kept_versions(needed), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
@@ -87,20 +90,20 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
     out_of_reach = needed.select(needed.pages.out_of_reach)
     unlisted = len({*contents.gaps, *(one.device for one in out_of_reach)})
-    loss = replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=unlisted)
-    if protecting(targets):  # the catalog and the snapshots of its last update can be recovered
-        return loss
-    return replace(loss, metadata=await _count_last_metadata(needed, nodes))
+    # The catalog and the snapshots of a target's last update can be recovered.
+    metadata = 0 if protecting(targets) else await _count_last_metadata(needed, nodes, count.silent)
+    loss = replace(count.result(), nodes=going, others=others, others_counted=whole)
+    return replace(loss, unlisted=unlisted, metadata=metadata)
 
 
-async def _count_last_metadata(needed: NeededData, nodes: Collection[NodeId]) -> int:
-    """Return how many blocks of metadata are on these nodes, and on no other that answers."""
+async def _count_last_metadata(needed: NeededData, nodes: Collection[NodeId], silent: set[str]) -> int:
+    """Return how many blocks of metadata are on these nodes, and on no other that answers; add to the `silent`."""
     count = 0
     async for blocks in abatched((need.block async for need in needed.everything() if need.version is None), LIST_MAX):
-        going, staying = set[int](), set[int]()
-        for line in (await needed.link.ask(Holders(tuple(blocks)), HoldersReply)).nodes:
-            (going if line.node in nodes else staying).update(line.indexes)
-        count += len(going - staying)
+        answers = await ask_holders(needed.link, Holders(tuple(blocks)))
+        last = sum(1 for holders in map(answers.holders, range(len(blocks))) if holders and holders.issubset(nodes))
+        silent.update(answers.silent_names(nodes) if last else ())
+        count += last
     return count
 
 
@@ -117,7 +120,7 @@ async def try_to_foresee(
 async def foresee_emptying(connection: HomeConnection) -> Loss:
     """Return what would be left of this owner's removed versions in this computer's bin, once that is emptied."""
     link, home = connection.link, connection.home.node
-    count = LossCount(all_answer=all(peer.state == "alive" for peer in await ask_peers(link)))
+    count = LossCount()
     binned = list_binned(link, await connection.contents(), now=connection.clock.now())
     versions = (one.removed.version async for one in binned if one.blocks.here and one.state is BinState.WHOLE)
     async for batch in abatched(versions, BATCH_MAX):

@@ -87,7 +87,7 @@ async def find_files(
     """
     async for found in _find(connection, pattern, options, details=details):
         hit = found.hit
-        version = None if found.fate is Fate.GONE and not of_gone else found.version
+        version = None if found.fate in (Fate.GONE, Fate.UNKNOWN) and not of_gone else found.version
         yield FoundFile(
             hit.key,
             Kind(hit.kind).name.lower(),

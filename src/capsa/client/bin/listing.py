@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from enum import StrEnum
 from functools import reduce
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
@@ -25,6 +25,7 @@ from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, Unr
 from capsa.runtime import flat_task_group
 
 _WALKED_AT_ONCE: Final = 8
+OnSilent: TypeAlias = Callable[[frozenset[str]], None]
 
 
 class BinState(StrEnum):
@@ -33,6 +34,8 @@ class BinState(StrEnum):
     WHOLE = "whole"
     PARTLY = "partly"
     GONE = "gone"
+    UNKNOWN = "unknown"
+    """Blocks are on no node that answered, but a node did not answer."""
 
 
 class RemovedVersion(Struct, frozen=True):
@@ -62,6 +65,12 @@ class BlockCounts(Struct, frozen=True):
     silent: int = 0
     walked: bool = True
     bin_seconds: int = 0
+    silent_names: frozenset[str] = frozenset()
+
+    @property
+    def found(self) -> int:
+        """Return how many blocks are at home, or on a node that answered."""
+        return self.here + self.elsewhere
 
     def plus(self, other: BlockCounts) -> BlockCounts:
         """Add up the counts of two sets of blocks."""
@@ -74,6 +83,7 @@ class BlockCounts(Struct, frozen=True):
             max(self.silent, other.silent),
             self.walked and other.walked,
             max(self.bin_seconds, other.bin_seconds),
+            self.silent_names | other.silent_names,
         )
 
 
@@ -93,10 +103,9 @@ class BinnedVersion(Struct, frozen=True):
     @property
     def state(self) -> BinState:
         """Return how much can be restored, from this home or the nodes that answer."""
-        had = self.blocks.here + self.blocks.elsewhere
-        if not had:
-            return BinState.GONE
-        return BinState.WHOLE if self.blocks.walked and had == self.blocks.asked else BinState.PARTLY
+        if self.blocks.found and self.blocks.walked and self.blocks.found == self.blocks.asked:
+            return BinState.WHOLE
+        return BinState.UNKNOWN if self.blocks.silent else BinState.PARTLY if self.blocks.found else BinState.GONE
 
 
 def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]:
@@ -141,19 +150,21 @@ async def list_binned(
     now: float,
     after: str = "",
     shape: Shape = DEFAULT_SHAPE,
+    on_silent: OnSilent = lambda names: None,
 ) -> AsyncIterator[BinnedVersion]:
     """Yield the removed versions of the keys that begin with `prefix`, in order; of those behind `after` if given.
 
-    Versions that can no longer be restored are left out, unless they were removed more recently than the bin lasts.
+    Versions of which no block is found are left out, unless they were removed more recently than the bin lasts.
+    `on_silent` gets the names of the nodes that did not answer, and may have blocks that were not found.
     """
     views = (view async for view in contents.scan_all(prefix, after) if view.removed or view.hidden)
     removed = (one async for view in views for one in (*_hidden_in(view), *removed_of(view, contents)))
     async for batch in abatched(removed, LIST_MAX):
         for binned in await examine(link, batch, now=now, shape=shape):
             recorded = binned.removed.recorded
-            if binned.state is not BinState.GONE or (
-                recorded is not None and recorded + binned.blocks.bin_seconds > now
-            ):
+            if binned.state is BinState.UNKNOWN:
+                on_silent(binned.blocks.silent_names)
+            if binned.blocks.found or (recorded is not None and recorded + binned.blocks.bin_seconds > now):
                 yield binned
 
 
@@ -168,7 +179,7 @@ async def examine(
     slots = asyncio.Semaphore(_WALKED_AT_ONCE)
 
     async def look(one: RemovedVersion, root: BlockCounts) -> BlockCounts:
-        if one.version.blocks == 1 or not root.here + root.elsewhere:
+        if one.version.blocks == 1 or not root.found:
             return root
         async with slots:
             return await _walk(link, one.version, shape)
@@ -211,6 +222,7 @@ async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[BlockCou
     reply = await link.ask(Whereabouts(tuple(blocks)), WhereaboutsReply)
     here, elsewhere = set(reply.here), set(reply.elsewhere)
     since = dict(zip(reply.binned, reply.since, strict=False))
+    names = frozenset(line.name for line in reply.silent_nodes)
     return [
         BlockCounts(
             1,
@@ -219,6 +231,7 @@ async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[BlockCou
             since.get(index),
             0 if index in here else reply.silent,
             bin_seconds=reply.bin_seconds,
+            silent_names=frozenset() if index in here else names,
         )
         for index in range(len(blocks))
     ]

@@ -162,6 +162,8 @@ class Holdings(Struct):
     sheds: bool = False
     on_targets: int = 0
     """How many of the blocks that count as the home's are only on its targets."""
+    silent: dict[bytes, str] = field(default_factory=dict)
+    """The names of the nodes that did not answer."""
 
     async def ask(self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
         """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each.
@@ -172,6 +174,7 @@ class Holdings(Struct):
         reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)
         self.sheds = reply.sheds
         self.on_targets += reply.on_targets
+        self.silent |= {line.node: line.name for line in reply.silent or ()}
         for line in reply.nodes:
             held = {index for index in line.indexes if index < len(blocks)}
             self.holders[NodeId(line.node)] += len(held)

@@ -6,13 +6,16 @@ from collections.abc import Callable, Collection, Sequence
 from typing import TypeAlias
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
+from capsa.client.copies.answers import Presence, ask_holders
 from capsa.client.copies.counts import VersionCopies, ask_copies, ask_copy_rule, count_proven
+from capsa.client.copies.replication import ask_replication
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.status import Holders, HoldersReply
-from capsa.core.ids import BlockId, NodeId
+from capsa.core.control.status import Holders
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
@@ -23,14 +26,15 @@ Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
 
 
 class Remains(Struct, frozen=True):
-    """The `copies` that would be left of a version. If the count is `certain`, no silent node has further ones.
-
-    While it is `readable`, each block is on a node that answers, maybe on one that is to go.
-    """
+    """What would be left of a version."""
 
     copies: VersionCopies
     readable: bool = True
-    certain: bool = False
+    """Whether each block is on a node that answers, maybe on one that is to go."""
+    is_lost: bool = False
+    """Whether a block is certainly on no node that stays. Otherwise, a version without copies is only unchecked."""
+    silent: frozenset[str] = frozenset()
+    """The names of the nodes that stay and did not answer, if they may have a block that no other node has."""
 
 
 class _Proof(Struct):
@@ -40,12 +44,15 @@ class _Proof(Struct):
     now: int = LIST_MAX
     left: int = LIST_MAX
     holders: set[bytes] = field(default_factory=set)
+    is_lost: bool = False
+    silent: set[str] = field(default_factory=set)
 
     def remains(self, home: NodeId, rule: CopyRule) -> Remains:
         """Return the result. All copies count: of a lost computer's file, even none may be wanted."""
         own = self.version.dot.device in {home, *self.holders}
         wanted = count_proven(self.version, self.left, rule, own=own).wanted
-        return Remains(VersionCopies(self.version, self.left, wanted), readable=self.now > 0)
+        copies = VersionCopies(self.version, self.left, wanted)
+        return Remains(copies, self.now > 0, self.is_lost, frozenset(self.silent))
 
 
 async def forecast(
@@ -59,13 +66,25 @@ async def forecast(
     records = await ask_copies(link, versions, home=home, prove=False, without=without)
     doubtful = [one.version for one in records if not one.present]
     proofs = iter(await prove_remains(link, doubtful, home=home, without=without))
-    found = []
+    own = [one.version for one in records if one.wanted and not one.durable and one.version.dot.device == home]
+    found, certain = [], await _find_fully_counted(link, own, home)
     for record in records:
         proof = Remains(record) if record.present else next(proofs)
         if record.wanted and not proof.copies.present:  # the records tell which nodes that are off have it
-            proof = Remains(record, proof.readable, certain=record.version.dot.device == home)
+            is_lost = not record.durable and (proof.is_lost or record.version.claim in certain)
+            proof = replace(proof, copies=record, is_lost=is_lost)
         found.append(proof)
     return found
+
+
+async def _find_fully_counted(link: HomeLink, own: Sequence[VersionEntry], home: NodeId) -> set[ClaimId]:
+    """Return the claims of those versions whose receipts all count. Those of a long-absent holder do not."""
+    receipts = await ask_replication(link, (version.claim for version in own))
+    return {
+        one.version.claim
+        for one in await ask_copies(link, own, home=home, prove=False)
+        if receipts[one.version.claim].remote <= max(0, one.durable - (not one.offloaded))
+    }
 
 
 async def prove_remains(
@@ -82,10 +101,12 @@ async def prove_remains(
     async def ask() -> None:
         some, waiting[:] = waiting[:], []
         if some:
-            reply = await link.ask(question(tuple(block for _, block in some)), HoldersReply)
-            held = {line.node: set(line.indexes) for line in reply.nodes}
+            answers = await ask_holders(link, question(tuple(block for _, block in some)))
             for index, (proof, _) in enumerate(some):
-                holders = {node for node, indexes in held.items() if index in indexes}
+                holders, presence = answers.holders(index), answers.presence(index, without)
+                proof.is_lost |= presence is Presence.ABSENT
+                if presence is Presence.UNKNOWN:
+                    proof.silent |= answers.silent_names(without)
                 proof.now, proof.left = min(proof.now, len(holders)), min(proof.left, len(holders.difference(without)))
                 proof.holders |= holders
 
@@ -100,8 +121,9 @@ async def prove_remains(
                 await add(proof, block)
         except LostConnectionError:  # the home's node is gone, not the file
             raise
-        except (IntegrityError, NotFoundError, UnreachableError):
+        except (IntegrityError, NotFoundError, UnreachableError) as error:
             proof.now = proof.left = 0
+            proof.is_lost |= not isinstance(error, UnreachableError)
 
     for proof in proofs:  # first the roots: to fetch one that no node has would wait for every silent node
         await add(proof, BlockId(proof.version.root))

@@ -9,6 +9,7 @@ from typing import Final
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.answers import Presence, ask_holders
 from capsa.client.copies.forecast import prove_remains
 from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.files.blocks import unless_unreadable
@@ -18,7 +19,6 @@ from capsa.client.needs.walk import Need, NeededData
 from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
-from capsa.core.control.status import HoldersReply
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, Replication
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -62,7 +62,7 @@ class Grading:
         ]
         if doubtful and await do_all_answer(link):
             proofs = await prove_remains(link, [need.version for need in doubtful if need.version], home=home)
-            lost += [need for need, proof in zip(doubtful, proofs, strict=True) if not proof.readable]
+            lost += [need for need, proof in zip(doubtful, proofs, strict=True) if proof.is_lost]
         for need in lost:
             self._damaged |= need.snapshots
             certain.add(need.claim)
@@ -117,9 +117,8 @@ async def _find_only_cached(link: HomeLink, metadata: Sequence[Need]) -> list[Ne
     """Return the records and pages that no other node has, and no claim keeps here: they may go at any moment."""
     if not metadata or not await do_all_answer(link):
         return []
-    reply = await link.ask(BinHolders(tuple(need.block for need in metadata)), HoldersReply)
-    kept = {index for line in reply.nodes for index in line.indexes}
-    return [need for index, need in enumerate(metadata) if index not in kept]
+    answers = await ask_holders(link, BinHolders(tuple(need.block for need in metadata)))
+    return [need for index, need in enumerate(metadata) if answers.presence(index) is Presence.ABSENT]
 
 
 async def grade_snapshots(link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot]) -> Grading:

@@ -34,6 +34,8 @@ class Fate(StrEnum):
     BIN = "bin"
     """It was removed, and can still be restored."""
     GONE = "gone"
+    UNKNOWN = "unknown"
+    """It was removed, and may be in the bin of a computer that did not answer."""
 
 
 class FoundLine(Struct, frozen=True):
@@ -116,8 +118,8 @@ class Resolver:
 
     def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> FoundLine:
         """Judge by the first block, which goes and stays with the others."""
-        if root is None or not root.here + root.elsewhere:
-            return FoundLine(hit, Fate.GONE, version)
+        if root is None or not root.found:
+            return FoundLine(hit, Fate.UNKNOWN if root and root.silent else Fate.GONE, version)
         since = self._now if root.since is None else root.since
         return FoundLine(hit, Fate.BIN, version, until=int(since + root.bin_seconds) if root.here else None)
 

@@ -7,6 +7,7 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.control.status import NamedNodes
 from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes, Text
 
 BATCH_SIZE: Final = 8
@@ -155,8 +156,8 @@ class Whereabouts(Message, frozen=True, array_like=True):
 class WhereaboutsReply(Message, frozen=True, array_like=True):
     """The blocks at home; those of them in the bin, and since when; those that only other nodes have.
 
-    `silent` counts the nodes that were asked for blocks that are not at home, and did not answer. Blocks stay in
-    this home's bin for `bin_seconds`.
+    `silent` counts the nodes that were asked for blocks that are not at home, and did not answer; `silent_nodes`
+    names them. Blocks stay in this home's bin for `bin_seconds`.
     """
 
     code = 167
@@ -166,6 +167,7 @@ class WhereaboutsReply(Message, frozen=True, array_like=True):
     elsewhere: Indexes
     silent: Count
     bin_seconds: Count = OLD_BIN_DAYS * 86400
+    silent_nodes: NamedNodes = ()
 
 
 class DescribeBin(Message, frozen=True, array_like=True):

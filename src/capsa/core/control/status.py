@@ -16,6 +16,7 @@ MISPLACED: Final = "was deleted, moved or replaced while the node ran"
 ROADS_FOUND_MAX: Final = 256
 
 Addresses: TypeAlias = Annotated[tuple[Text, ...], Meta(max_length=16)]
+NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]
 
 
 class Holders(Message, frozen=True, array_like=True):
@@ -34,13 +35,15 @@ class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
 class HoldersReply(Message, frozen=True, array_like=True):
     """The nodes that have some of the blocks. If the home `sheds` files, these may want fewer copies.
 
-    Of the blocks that count as the home's, so many are only `on_targets`.
+    Of the blocks that count as the home's, so many are only `on_targets`. The `silent` members were offline, or did
+    not answer this request in time; None if the node is too old to tell.
     """
 
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
     sheds: bool = False
     on_targets: Count = 0
+    silent: NamedNodes | None = None
 
 
 class Contacts(Message, frozen=True, array_like=True):
@@ -98,7 +101,6 @@ class Status(Message, frozen=True, array_like=True):
     code = 128
 
 
-NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]
 
 
 class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.results import Loss
-from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.output import Json, safe_line, show_name
 
 _WIDTH: Final = 79
@@ -26,14 +26,19 @@ def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
         loss.in_snapshots and f"{count_of(loss.in_snapshots, 'file')} that only snapshots show",
     ]
     others = (f"{show_size(one.size)} of {show_name(one.name, one.owner)}'s" for one in loss.others[:_OWNERS_MAX])
+    silent = f"{join([*map(safe_line, loss.silent)]) or 'A computer'} did not answer"
     sentences = [
         any(lost) and f"No copy left: {', '.join(each for each in lost if each)}.",
-        loss.unknown and f"Not known: {count_of(loss.unknown, what)} whose other copies are on nodes that are offline.",
+        loss.unknown and f"{silent}, so the copies of {count_of(loss.unknown, what)} could not be checked.",
         loss.names and f"Among them: {', '.join(map(safe_line, loss.names))}.",
         loss.unlisted and f"Not known: the newest files of {count_of(loss.unlisted, 'computer')} of yours.",
         loss.metadata
         and not loss.endangered
-        and "No other computer that answers has a part of your catalog or of a snapshot. Run 'capsa repair' first.",
+        and (
+            f"{silent}, so the copies of your catalog and snapshots could not be checked."
+            if loss.silent
+            else "No other computer that answers has a part of your catalog or of a snapshot. Run 'capsa repair' first."
+        ),
         loss.others and f"Of other members' files, no other computer that answers has {', '.join(others)}.",
         loss.offloaded_short
         and f"Too few other computers stay for all copies of {count_of(loss.offloaded_short, 'offloaded file')}. "

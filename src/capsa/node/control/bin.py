@@ -30,6 +30,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import concurrently, flat_task_group
@@ -86,6 +87,7 @@ class BinHandlers(Component):
             elsewhere=tuple(index for index, block in enumerate(blocks) if block in found),
             silent=len(asked) - len(answers),
             bin_seconds=int(self._timing.bin),
+            silent_nodes=name_silent(self._members, answers) if missing else (),
         ), ()
 
     async def _describe(self, session: Session, message: DescribeBin, payload: memoryview) -> Answer:
@@ -125,7 +127,8 @@ class BinHandlers(Component):
         held = await self._fetcher.find(dict.fromkeys(self._links.within_reach(), blocks))
         held[self._config.node] = {*await self._store.claimed(blocks), *await self._storage.segments.retained(blocks)}
         places = {node: tuple(i for i, block in enumerate(blocks) if block in has) for node, has in held.items() if has}
-        return HoldersReply(tuple(NodeHolds(*line) for line in places.items())), ()
+        lines = tuple(NodeHolds(*line) for line in places.items())
+        return HoldersReply(lines, silent=name_silent(self._members, held)), ()
 
     async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]

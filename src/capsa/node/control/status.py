@@ -22,7 +22,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.control.departure import DepartureHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
-from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, other_lines, page_of, peer_lines
+from capsa.node.members.node_lists import contacts, name_silent, name_nodes, name_slowed, other_lines, page_of, peer_lines
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.outages import OFFLINE_HINT
@@ -241,7 +241,8 @@ class StatusHandlers(Component):
         ]
         on_targets = await self._storage.tier.only_on_targets(blocks)
         holding, sheds = tuple(line for line in lines if line.indexes), self._state.offloaded.may_have_shed
-        return q.HoldersReply(holding, sheds, sum(block in on_targets for block in blocks)), ()
+        silent = name_silent(self._peers.members, set(others) - found.silent)
+        return q.HoldersReply(holding, sheds, sum(block in on_targets for block in blocks), silent), ()
 
     async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))

@@ -35,6 +35,11 @@ def name_nodes(members: Members, nodes: Iterable[NodeId], *, people: bool = Fals
     return tuple(named)
 
 
+def name_silent(members: Members, answered: Iterable[NodeId]) -> tuple[NamedNode, ...]:
+    """Return the other members' nodes that have not answered a request, whether or not they could be asked."""
+    return name_nodes(members, set(members.others()).difference(answered))
+
+
 def name_slowed(members: Members) -> tuple[SlowedOwner, ...]:
     """Return the members who are slowed down, and for what; at most `LIST_MAX`."""
     slowed = [(owner, work) for owner, work in members.floods.slowed().items() if members.roster.is_member(owner)]

@@ -16,7 +16,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
 from capsa.core.files.restore_paths import Selection
-from capsa.core.text.quantities import count_of, show_seconds, show_size
+from capsa.core.text.quantities import count_of, join, show_seconds, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
@@ -128,16 +128,16 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
 
 async def _list(options: Namespace, screen: Screen) -> None:
     asked = prefix_spellings(options.prefix)
-    silent, found = 0, False
+    silent, found = set[str](), False
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
-        async for entry in list_bin(connection, asked):
+        async for entry in list_bin(connection, asked, on_silent=silent.update):
             screen.document(_as_json(entry))
             screen.result(_as_text(entry))
-            silent, found = max(silent, entry.silent), True
-    if usual(asked) and not found:
+            found = True
+    if usual(asked) and not found and not silent:
         screen.note(f"No removed file was under {usual(asked)}. 'capsa bin list' lists all.")
     if silent:
-        screen.note(f"{count_of(silent, 'node')} did not answer, and may have more.")
+        screen.note(f"{one_line(join(sorted(silent)))} did not answer, and may have more.")
 
 
 def _as_json(entry: BinDetails) -> Json:

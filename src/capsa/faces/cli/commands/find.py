@@ -32,6 +32,7 @@ _STATES: Final = {
     "snapshot": "  (in a snapshot)",
     "bin": "  (removed, in the bin)",
     "gone": "  (removed permanently)",
+    "unknown": "  (removed; a computer that may have it did not answer)",
 }
 _TIME_WIDTH: Final = 20
 

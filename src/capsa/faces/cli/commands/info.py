@@ -12,7 +12,7 @@ from capsa.api.results import copies_of
 from capsa.core.files.names import spellings
 from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
-from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.commands.snapshots import names_of_devices
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen, one_line
@@ -60,6 +60,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             "copies": {"least": proof.least, **asdict(copies_of(copies))},
             "holders": {holder.node: holder.blocks for holder in proof.proven},
             "offloaded": copies.offloaded,
+            **({"unchecked": proof.unchecked} if proof.unchecked else {}),
             **({"targets": proof.targets} if proof.targets else {}),
         }
     )
@@ -84,3 +85,5 @@ async def main(options: Namespace, screen: Screen) -> None:
         )
     for name in proof.targets:
         screen.result(f"  {'':6} on the target {one_line(name)}, as of its last update")
+    if proof.unchecked:
+        screen.result(f"  {one_line(join(proof.unchecked))} did not answer, so not all copies could be checked")

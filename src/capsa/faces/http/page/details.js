@@ -6,7 +6,7 @@ import { copiesOf, kindOf } from "./filewords.js";
 import { icon } from "./icons.js";
 import { move, rename } from "./moves.js";
 import { openShare } from "./sharing.js";
-import { ago, dayAndTime, size } from "./words.js";
+import { ago, dayAndTime, list, size } from "./words.js";
 
 export function openDetails(entry, remove) {
   const { key } = entry;
@@ -62,5 +62,6 @@ export function openDetails(entry, remove) {
       return h("li", { class: one.blocks === null ? "off" : null }, icon(one.blocks === null ? "clock" : "check"),
         h("div", {}, h("span", {}, where, one.zone && h("span", { class: "quiet" }, ` (${one.zone})`)), h("span", { class: "quiet" }, [part, fresh].filter(Boolean).join(", "))));
     }));
+    if (found.unchecked.length) holders.append(h("li", { class: "quiet" }, `${list(found.unchecked)} did not answer, so not all copies could be checked.`));
   })();
 }

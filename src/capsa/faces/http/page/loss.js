@@ -1,7 +1,7 @@
 // What would become of this owner's files without some computers, in a few short sentences.
 
 import { h } from "./dom.js";
-import { count, size } from "./words.js";
+import { count, list, size } from "./words.js";
 
 export const endangered = (loss) => loss.lost + loss.older + loss.in_snapshots + loss.unknown + loss.unlisted;
 
@@ -9,12 +9,14 @@ export const endangered = (loss) => loss.lost + loss.older + loss.in_snapshots +
 export function lossLines(loss) {
   if (!loss) return [];
   const lost = [loss.lost && `${count(loss.lost, "file")} of yours`, loss.older && count(loss.older, "older version"), loss.in_snapshots && `${count(loss.in_snapshots, "file")} of earlier days`].filter(Boolean);
+  const silent = `${list(loss.silent) || "A computer"} did not answer`;
   return [
     lost.length && `No copy left: ${lost.join(", ")}.`,
-    loss.unknown && `For ${count(loss.unknown, "file")} nobody can tell now: other copies are on computers that are off.`,
+    loss.unknown && `${silent}, so the copies of ${count(loss.unknown, "file")} could not be checked.`,
     loss.names.length && `Among them: ${loss.names.join(", ")}.`,
     loss.unlisted && `Not known: the newest files of ${count(loss.unlisted, "computer")} of yours.`,
-    loss.metadata && !endangered(loss) && "No other computer that is on has a part of your catalog or of a snapshot, so files or earlier days could not be opened.",
+    loss.metadata && !endangered(loss) && (loss.silent.length ? `${silent}, so the copies of your catalog and snapshots could not be checked.`
+      : "No other computer that is on has a part of your catalog or of a snapshot, so files or earlier days could not be opened."),
     loss.others.length && `Of other people's files, no other computer that is on has ${loss.others.slice(0, 8).map((one) => `${size(one.size)} of ${one.name}'s`).join(", ")}.`,
     loss.offloaded_short && `Too few other computers stay for all copies of ${count(loss.offloaded_short, "offloaded file")}. Invite another person.`,
   ].filter(Boolean);

@@ -1,0 +1,55 @@
+"""Ask the members which blocks they have, and keep "does not have" apart from "did not answer"."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping
+from enum import Enum, auto
+
+from msgspec import Struct
+
+from capsa.client.link import HomeLink
+from capsa.core.control.status import HoldersReply, Peers, PeersReply
+from capsa.core.ids import format_id
+from capsa.core.messages import Message
+
+
+class Presence(Enum):
+    """What the answers say about a block."""
+
+    HELD = auto()
+    ABSENT = auto()
+    """Every node has answered that it does not have the block. Only this may be reported as a loss."""
+    UNKNOWN = auto()
+    """No node that answered has the block, but a node did not answer."""
+
+
+class Answers(Struct, frozen=True):
+    """The answers to one request; blocks are named by their index in it."""
+
+    held: Mapping[bytes, set[int]]
+    """The blocks that each node has."""
+    silent: Mapping[bytes, str]
+    """The names of the nodes that were offline, or did not answer this request in time."""
+
+    def holders(self, index: int) -> set[bytes]:
+        """Return the nodes that have a block."""
+        return {node for node, indexes in self.held.items() if index in indexes}
+
+    def presence(self, index: int, without: Container[bytes] = ()) -> Presence:
+        """Return whether a block is on any node, leaving out those in `without`."""
+        if any(node not in without for node in self.holders(index)):
+            return Presence.HELD
+        return Presence.UNKNOWN if self.silent_names(without) else Presence.ABSENT
+
+    def silent_names(self, without: Container[bytes] = ()) -> set[str]:
+        """Return the names of the nodes that did not answer, leaving out those in `without`."""
+        return {name or format_id(node)[:8] for node, name in self.silent.items() if node not in without}
+
+
+async def ask_holders(link: HomeLink, request: Message) -> Answers:
+    """Send a request whose reply is a `HoldersReply`."""
+    reply = await link.ask(request, HoldersReply)
+    silent = {line.node: line.name for line in reply.silent or ()}
+    if reply.silent is None:  # a node that was started by an older capsa only tells which nodes are offline
+        silent = {line.node: line.name for line in (await link.ask(Peers(), PeersReply)).nodes if line.state != "alive"}
+    return Answers({line.node: set(line.indexes) for line in reply.nodes}, silent)
