@@ -39,7 +39,7 @@ def test_a_folder_is_seen_and_brought_back_as_it_was(site: Site, open_page: Open
     page.get_by_role("link", name=name, exact=True).click()
     expect(page.get_by_text("with salt")).to_be_visible()
     check_accessible(page)
-    page.get_by_role("dialog").get_by_role("button", name="Bring back").click()
+    page.get_by_role("dialog").get_by_role("button", name="Restore").click()
     expect(page.get_by_text(f"{name} is as it was on")).to_be_visible()
     assert site.file("GET", f"recipes/{name}").body == b"with salt"
     page.keyboard.press("Escape")
@@ -48,8 +48,8 @@ def test_a_folder_is_seen_and_brought_back_as_it_was(site: Site, open_page: Open
     page.keyboard.press("Enter")
     expect(page.get_by_role("link", name="cake.txt", exact=True)).to_be_visible()
     page.get_by_role("link", name="recipes", exact=True).click()
-    page.get_by_role("button", name="Bring this folder back").click()
-    page.get_by_role("dialog").get_by_role("button", name="Bring back").click()
+    page.get_by_role("button", name="Restore this folder").click()
+    page.get_by_role("dialog").get_by_role("button", name="Restore").click()
     expect(page.get_by_text("1 file of recipes is as it was on")).to_be_visible()
     assert site.file("GET", "recipes/old/cake.txt").body == b"with eggs"
     page.get_by_role("link", name="Back to today").click()
@@ -65,7 +65,7 @@ def test_a_person_moves_along_the_days(site: Site, open_page: OpenPage) -> None:
         assert site.file("PUT", f"tale {number}", b"x").status == 201
         assert site.call("POST", "/snapshots", {"name": f"number {number}"}).status == 201
     page = open_page("#/past/", viewport=PHONE)
-    files = page.get_by_role("button", name="Bring back tale")
+    files = page.get_by_role("button", name="Restore tale")
     expect(files).to_have_count(3)
     page.get_by_role("slider").press("Home")
     expect(files).to_have_count(1)
@@ -83,6 +83,6 @@ def test_bringing_everything_back_names_no_folder(site: Site, open_page: OpenPag
     page.get_by_role("button", name="Make a snapshot now").click()
     expect(page.get_by_text("As it was on")).to_be_visible()
     assert site.file("PUT", "soup.txt", b"no salt").status == 201
-    page.get_by_role("button", name="Bring everything back").click()
-    page.get_by_role("dialog").get_by_role("button", name="Bring back").click()
+    page.get_by_role("button", name="Restore everything").click()
+    page.get_by_role("dialog").get_by_role("button", name="Restore").click()
     expect(page.get_by_text("1 file is as it was on")).to_be_visible()

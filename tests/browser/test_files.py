@@ -39,7 +39,7 @@ def test_a_file_is_found_shown_shared_and_removed_by_keyboard(site: Site, open_p
     details = page.get_by_role("dialog", name="Brief an Müller.txt").last
     expect(details.get_by_text("This computer", exact=True)).to_be_visible()
     check_accessible(page)
-    details.get_by_role("button", name="Bring back").click()
+    details.get_by_role("button", name="Restore").click()
     expect(details.get_by_text("Version 2")).to_be_visible()
     assert site.file("GET", "papers/2024/Brief an Müller.txt").body == b"first words"
     details.get_by_role("button", name="Share").click()
@@ -69,7 +69,7 @@ def test_a_file_is_found_shown_shared_and_removed_by_keyboard(site: Site, open_p
     site.file("DELETE", "papers/other.txt")
     page.goto(f"{site.url}/#/removed/")
     check_accessible(page)
-    page.get_by_role("button", name="Take back papers/other.txt").click()
+    page.get_by_role("button", name="Restore papers/other.txt").click()
     expect(page.get_by_text("papers/other.txt is back.")).to_be_visible()
     assert site.file("GET", "papers/other.txt").body == b"x"
 

@@ -77,7 +77,7 @@ def test_a_folder_is_renamed_moved_shared_removed_and_taken_back(site, open_page
     page.get_by_role("link", name="Removed").click()
     expect(page.get_by_role("main").get_by_role("listitem")).to_contain_text(["2 files"])
     check_accessible(page)
-    press(page, f"Take back old/{MARKUP}")
+    press(page, f"Restore old/{MARKUP}")
     expect(page.get_by_text("Nothing was removed")).to_be_visible()
     assert (keys_of(site), page.title()) == ([f"old/{MARKUP}/a", f"old/{MARKUP}/day/b", "old/c"], "Removed · capsa")
 
@@ -109,7 +109,7 @@ def test_a_backup_says_what_failed_and_an_earlier_day_comes_back(site, open_page
     page.get_by_role("main").get_by_text("cannot be read").wait_for()
     (tmp_path / "unplugged").rename(folder)
     page.get_by_role("link", name="Earlier days").click()
-    press(page, "Bring this folder back")
+    press(page, "Restore this folder")
     (folder / "letter.txt").write_text("spoilt")
     (folder / "gone.txt").rename(folder / "new.txt")
     check_accessible(page)

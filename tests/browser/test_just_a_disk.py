@@ -105,7 +105,7 @@ def recover(page, disk, words):
     see(page, "USB-1 was last updated on")
     press(page, "This one replaces it …: Ann")
     expect(page.get_by_role("dialog")).not_to_contain_text("No copy left", timeout=PATIENCE_MS)
-    press(page, "Replace it", "Bring my folders back")
+    press(page, "Replace it", "Restore my folders")
     see(page, "It is back, and is backed up")
     page.get_by_role("link", name="Finish setting up this computer").click()
     see(page, "files are safe on USB-1")

@@ -168,19 +168,19 @@ def come_back(page: Page, kit: str, photo: bytes) -> None:
     page.get_by_role("button", name="Find my files").click()
     page.get_by_role("button", name="This one replaces it …: Ann").click(timeout=PATIENCE_MS)
     page.get_by_role("button", name="Replace it").click(timeout=PATIENCE_MS)
-    expect(page.get_by_role("button", name="Bring my folders back")).to_be_visible(timeout=PATIENCE_MS)
+    expect(page.get_by_role("button", name="Restore my folders")).to_be_visible(timeout=PATIENCE_MS)
 
 
 def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     """Leave the steps and take the offer; reload the page while the folder comes."""
     page.get_by_role("link", name="Go to your files").click()
-    page.get_by_role("link", name="Bring my folders back").click(timeout=PATIENCE_MS)
+    page.get_by_role("link", name="Restore my folders").click(timeout=PATIENCE_MS)
     expect(page.get_by_text(str(new.documents), exact=True)).to_be_visible(timeout=PATIENCE_MS)
     told = site.call("GET", "/health").json
     assert told["safety"] not in ("safe", "empty") and "Documents" in told["sentence"], told
     check_accessible(page)
     with page.expect_response("**/restorations", timeout=PATIENCE_MS):
-        page.get_by_role("button", name="Bring my folders back").click()
+        page.get_by_role("button", name="Restore my folders").click()
     page.reload()
     back = page.get_by_text("It is back, and is backed up every night at 03:00.")
     expect(page.get_by_role("progressbar", name="Documents").or_(back)).to_be_visible(timeout=PATIENCE_MS)
@@ -189,7 +189,7 @@ def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     page.get_by_role("button", name="Let capsa unlock them").click()
     unlock(page, "Allow it")
     page.get_by_role("link", name="Go to your files").click()
-    expect(page.get_by_role("link", name="Bring my folders back")).to_be_hidden()
+    expect(page.get_by_role("link", name="Restore my folders")).to_be_hidden()
 
 
 def unlock(page: Page, button: str = "Unlock") -> None:

@@ -165,5 +165,5 @@ class Person:
     def recover(self, words, card):
         self.page.get_by_role("button", name="I lost my computer").click()
         self.answer({WORDS: words, CARD: card, "A name for this computer": "new laptop"})
-        press(self.page, "Find my files", "This one replaces it …: Ann", "Replace it", "Bring my folders back")
+        press(self.page, "Find my files", "This one replaces it …: Ann", "Replace it", "Restore my folders")
         self.sees("It is back, and is backed up every hour.", picture="recovered")

@@ -4,5 +4,5 @@ Folders are downloaded as `archives`, and come back from `bin_rows`. One of the 
 which the node may need the `passphrase`. `preferences` are the settings that the page shows.
 
 May use, of the packages beside it: `backup`, `files`, `health`, `home`, `keystore`, `members`, `publications`,
-`schedule`, `snapshots`.
+`restore`, `schedule`, `snapshots`.
 """

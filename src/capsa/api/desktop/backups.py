@@ -139,7 +139,7 @@ async def add_backup(connection: HomeConnection, folder: str) -> str:
     others = (await list_backups(connection)).folders
     if any(one.state == "paused" and without_links(Path(one.target)) == real for one in others):
         raise RefusedError(
-            f"{path.name} has not been restored from your lost computer yet.", "Bring your folders back first."
+            f"{path.name} has not been restored from your lost computer yet.", "Restore your folders first."
         )
     taken = {one.key for one in others} | {one.key for one in kept_rules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it

@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from datetime import datetime
 from itertools import count
-from posixpath import splitext
+from pathlib import Path
+from posixpath import commonpath, splitext
 
 from msgspec import Struct
 
 from capsa.api.files.bin import BinDetails, list_bin, restore
 from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, StoredFile
+from capsa.client.bin.listing import removed_of
 from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings, spellings
@@ -43,12 +46,16 @@ class BinRows(Struct, frozen=True):
 
 
 class TakenBack(Struct):
-    """So many `files` are back under `key`; `failed` ones are not, the first by this `failure`."""
+    """So many `files` are back under `key`; `failed` ones are not, the first by this `failure`.
+
+    `path` is where a file or folder of a backup was written to the disk.
+    """
 
     key: str
     files: int = 0
     failed: int = 0
     failure: str = ""
+    path: str = ""
 
 
 async def list_rows(connection: HomeConnection, folder: str = "", *, after: str = "", limit: int) -> BinRows:
@@ -86,38 +93,52 @@ def _add(row: BinRow, entry: BinDetails) -> None:
     row.until = row.until and entry.until and min(row.until, entry.until)
 
 
-async def take_back(connection: HomeConnection, row: str) -> TakenBack:
+async def take_back(connection: HomeConnection, row: str, *, to_disk: bool = False) -> TakenBack:
     """Restore what has the key of a row, with all versions; beside what has taken its name, as `NAME (restored)`.
 
+    With `to_disk`, what belongs to a backup of this computer is also written into its folder.
     Raises `NotFoundError` if nothing is left of it.
     """
     Selection.check_named(row)
     contents, is_folder = await connection.contents(), row.endswith(SEPARATOR)
     key = await contents.spelling(Selection.spellings(row))
     is_taken = await _is_taken(contents, key) and not (is_folder and await contents.is_folder(key))
-    to = await _free_key(contents, key) if is_taken else None
-    return await _count(restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to), to or key)
+    folders = await BackupFolders.find(connection) if to_disk else BackupFolders({})
+    removed = [one.version for one in removed_of(await contents.look_up(key), contents)]
+    is_in_the_way = not is_folder and folders.has_other(key, next(iter(removed), None))
+    to = await _free_key(contents, folders, key) if is_taken or is_in_the_way else None
+    done = TakenBack(to or key)
+    restored = await _count(restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to), done)
+    if to_disk:
+        await _count(write_to_disk(connection, [done.key], restored), done)
+    return done
 
 
 async def undo_removal(connection: HomeConnection, keys: Sequence[str]) -> TakenBack:
     """Restore exactly these files with all versions: what left their folder before stays in the bin."""
-    return await _count(restore(connection, [spellings(key) for key in keys], history=True), "")
-
-
-async def _count(results: AsyncIterator[object], key: str) -> TakenBack:
-    done = TakenBack(key)
-    async for result in results:
-        done.files += isinstance(result, StoredFile)
-        if isinstance(result, FailedFile):
-            done.failed, done.failure = done.failed + 1, done.failure or result.error.message
+    await _count(restore(connection, [spellings(key) for key in keys], history=True), done := TakenBack(""))
     return done
+
+
+async def _count(results: AsyncIterator[object], done: TakenBack) -> list[str]:
+    """Add results to `done`; return the keys that are stored again."""
+    restored = []
+    async for result in results:
+        if isinstance(result, StoredFile):
+            done.files += 1
+            restored.append(result.key)
+        elif isinstance(result, FailedFile):
+            done.failed, done.failure = done.failed + 1, done.failure or result.error.message
+        elif isinstance(result, Path):
+            done.path = commonpath([done.path or result, result])
+    return restored
 
 
 async def _is_taken(contents: Contents, key: str) -> bool:
     return any([await contents.views(keys, 1) for keys in KeyRange.of_folder(key)])
 
 
-async def _free_key(contents: Contents, key: str) -> str:
+async def _free_key(contents: Contents, folders: BackupFolders, key: str) -> str:
     stem, extension = splitext(key)
     names = (f"{stem} (restored{f' {number}' * (number > 1)}){extension}" for number in count(1))
-    return await anext(name for name in names if not await _is_taken(contents, name))
+    return await anext(name for name in names if not (folders.has_other(name, None) or await _is_taken(contents, name)))

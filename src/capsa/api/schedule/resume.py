@@ -77,13 +77,11 @@ from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import KeepRules
-from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.snapshots.selector import ID_SHOWN, OUTSIDE_BACKUP
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.runtime import Lane
 
-INTERRUPTED: Final = "interrupted"
-"""The name of the snapshot that keeps what was stored after the last whole backup: no rule forgets it."""
 _COARSE_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
 
@@ -236,11 +234,12 @@ async def resume_backup(
         if not status_of(local(one))
     ]
     if later.readable and (snapshot or anyway or _has_watch_runs(backup)):
-        await make_snapshot(connection, key, INTERRUPTED)
+        await make_snapshot(connection, key, OUTSIDE_BACKUP)
         notes.append(
-            f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} outside the last whole backup."
+            f"The snapshot '{OUTSIDE_BACKUP}' keeps {count_of(later.readable, 'file')} stored after the last complete"
+            " backup, or left out of it."
             " The next backup makes what is in the folder current instead; to get them:"
-            f" capsa get -r {quote(key)} --at {INTERRUPTED} -o FOLDER"
+            f" capsa get -r {quote(key)} --at {OUTSIDE_BACKUP} -o FOLDER"
         )
     async with snapshots_turn(root, RESUME_LOCK):
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting

@@ -61,6 +61,8 @@ class FindArguments(TypedDict, total=False):
 class FoundFile(Struct, frozen=True):
     """A version that was found: `state` is current, older (the key has a newer one), snapshot, bin or gone.
 
+    It is unknown instead of gone if a computer that may have it did not answer.
+
     What is in the bin stays there `until` then; None if that depends on other computers. `snapshot` is the name of the
     newest one that shows a removed version, or its time if it has none: `at` takes either. A key that ends with `/` is
     a folder that has files. `file` has the rest, but for what is gone or such a folder.

@@ -17,8 +17,9 @@ from capsa.api.async_client import AsyncClient
 from capsa.api.files.moves import find_ends
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, make_put_options
+from capsa.api.open_home import connection_of
 from capsa.api.results import CopiedFile, FailedFile, File, Listing, RemovedFile, StoredFile, Version
-from capsa.api.view.guard import Guard, Look, Sight
+from capsa.api.view.guard import BackedUpFolders, Guard, Look, Sight
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import UNPLACED, Change
 from capsa.core.access import DeniedError, Right
@@ -29,18 +30,28 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import check_new_key, nothing_under, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
-from capsa.errors import NotFoundError, SurpriseError, UsageError
+from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 from capsa.runtime import in_parallel
 
 _Stored = TypeVar("_Stored", StoredFile, CopiedFile)
 
 
 class FileView:
-    """Its methods are those of `AsyncClient`. For a `program`, they also raise `DeniedError`."""
+    """Its methods are those of `AsyncClient`. For a `program`, they also raise `DeniedError`.
 
-    def __init__(self, client: AsyncClient, program: tuple[Guard, Look] | None = None) -> None:
+    The owner cannot write into the folders that are `backed_up`; a program's guard knows these by itself.
+    """
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        program: tuple[Guard, Look] | None = None,
+        *,
+        backed_up: BackedUpFolders | None = None,
+    ) -> None:
         self._client = client
         self._program = program
+        self._backed_up = backed_up
 
     # --- reading
 
@@ -110,7 +121,7 @@ class FileView:
             try:
                 await self.check_write(key := await self._stored_as(file.key), options)
                 allowed.append(replace(file, key=key))
-            except (DeniedError, UsageError) as error:
+            except (RefusedError, UsageError) as error:
                 refused.append(FailedFile(file.key, error))
         stored = await self._client.write_several(allowed, **options)
         return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
@@ -123,7 +134,9 @@ class FileView:
         return key
 
     async def check_write(self, key: str, options: PutArguments) -> None:
-        """Raise why a program may not store a file so."""
+        """Raise why a file may not be stored so."""
+        if self._backed_up is not None:
+            await self._backed_up.check_upload(await connection_of(self._client, keys=True), key)
         if self._program is None:
             return
         guard, look = self._program

@@ -19,6 +19,7 @@ from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import KeyRange, count_entries
 from capsa.core.files.names import SEPARATOR, as_key
+from capsa.errors import RefusedError
 from capsa.runtime import Clock
 
 
@@ -79,6 +80,22 @@ class BackedUpFolders:
             self._roots = roots if contents.is_plain else None
         return self._found[1] | self._in_settings()
 
+    async def find_around(self, sight: Sight, key: str, *, as_folder: bool = False) -> str | None:
+        """Return a backed-up folder that contains a key; `as_folder`, also one that lies in it."""
+        inside = key + SEPARATOR
+        for folder in await self.find(sight):
+            if inside.startswith(folder + SEPARATOR) or (as_folder and folder.startswith(inside)):
+                return folder
+        return None
+
+    async def check_upload(self, connection: HomeConnection, key: str) -> None:
+        """Raise `RefusedError` if the owner uploads into a backup: no snapshot, and no restore, would have the file."""
+        if folder := await self.find_around(Sight(connection, await connection.contents()), as_key(key)):
+            raise RefusedError(
+                f"{folder} is the backup of a folder on a disk, so nothing can be uploaded into it.",
+                "Put the file into that folder on the disk, or upload it to another folder.",
+            )
+
     def _in_settings(self) -> frozenset[str]:
         try:
             found = os.stat(self._settings)  # noqa: PTH116 - for each request
@@ -132,9 +149,5 @@ class Guard:
         self.check_valid()
         self.key.need(*rights)
         self.key.check_reach(key, as_folder=as_folder)
-        inside = key + SEPARATOR
-        for folder in await self._backed_up.find(sight):
-            if inside.startswith(folder + SEPARATOR) or (as_folder and folder.startswith(inside)):
-                raise DeniedError(
-                    f"{folder} is backed up by capsa, so programs can only read it.", "Use another folder."
-                )
+        if folder := await self._backed_up.find_around(sight, key, as_folder=as_folder):
+            raise DeniedError(f"{folder} is backed up by capsa, so programs can only read it.", "Use another folder.")

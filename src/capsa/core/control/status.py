@@ -101,8 +101,6 @@ class Status(Message, frozen=True, array_like=True):
     code = 128
 
 
-
-
 class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
     """A member who asks too much of the node, and of what: `capsa.core.peers.floods.Work`."""
 

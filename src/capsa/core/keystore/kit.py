@@ -39,7 +39,7 @@ LOST: Final = (
         "An invite or a card from any member does as well, and so does your backup disk.",
         "",
     ),
-    ('Say which computer was lost, then choose "Bring my folders back".', ""),
+    ('Say which computer was lost, then choose "Restore my folders".', ""),
 )
 """The steps after the loss of a computer: an explanation, and the command for it."""
 AT_A_TERMINAL: Final = (

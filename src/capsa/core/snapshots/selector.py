@@ -13,6 +13,10 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import NotFoundError, UsageError
 
 _LATEST: Final = ("latest", "newest", "now")
+OUTSIDE_BACKUP: Final = "outside-backup"
+"""The name of the snapshot in which a recovery keeps the files that the last complete backup does not have."""
+_RENAMED: Final = {"interrupted": OUTSIDE_BACKUP}
+"""The names that earlier releases gave to snapshots, which scripts may still ask for."""
 ID_SHOWN: Final = 8
 """Characters of a snapshot's id that are shown, and that are enough to name it."""
 _DAY: Final = 86400
@@ -82,7 +86,8 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
         raise NotFoundError("There are no snapshots yet.", "'capsa backup' or 'capsa snapshot' makes one.")
     name = " ".join(text.split())
     latest = means_latest(name)  # whatever snapshots are called
-    named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in (text, name)]
+    names = text, name, _RENAMED.get(name)
+    named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in names]
     until = None if named or latest else parse_moment(text, now, zone)
     if not named and until is None and not latest:
         named = [one for one in snapshots if one.name and " ".join(one.name.split()).lower() == name.lower()]
@@ -120,7 +125,7 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
 
     Raises `NotFoundError` if there is none, `UsageError` if there are several.
     """
-    names = text, " ".join(text.split())
+    names = text, " ".join(text.split()), _RENAMED.get(text)
     found = with_id(text, snapshots) or [one for one in snapshots if one.name and one.name in names]
     if not found and (until := parse_moment(text, now, zone)) is not None:
         if not _CLOCK.search(text):

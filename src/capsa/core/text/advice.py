@@ -39,7 +39,7 @@ _ON_THE_PAGE: Final = {
     r"If the target is yours, use 'capsa recover --from'\.": "",
     r"Name a file with 'capsa up --store-credentials'[^.]*\.": "Name the file with the access key.",
     r"^--folder names": "This names",
-    r"Run 'capsa resume .*": "Choose Bring my folders back.",
+    r"Run 'capsa resume .*": "Choose Restore my folders.",
     r"Run the command again": "Try again",
     r"; to get them: capsa get .*": "; they are under Earlier days.",
     r": give --before and --after [^.]*\.": ", which are not run here.",

@@ -18,6 +18,7 @@ from capsa.api import AsyncClient
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.view.guard import BackedUpFolders
 from capsa.api.web.endpoint import read_local_secret, read_token
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
@@ -97,6 +98,7 @@ def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[
     access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
     access.app.state.uploads, access.app.state.root = running, root
     access.app.state.shared = SharedFiles(SystemEntropy())
+    access.app.state.backed_up = BackedUpFolders(root)
     access.app.state.downloads = folders.Downloads(SystemEntropy())
     return access
 

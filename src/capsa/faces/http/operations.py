@@ -165,7 +165,7 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
 
 
 async def _answer(operation: Operation, client: AsyncClient, request: Request) -> Response:
-    client, files = request.scope.get(PROGRAM) or (client, FileView(client))
+    client, files = request.scope.get(PROGRAM) or (client, FileView(client, backed_up=request.app.state.backed_up))
     if PROGRAM in request.scope and not operation.for_programs:
         raise DeniedError("An access key is valid only for the file routes.", "Use the owner's token.")
     call = Call(client, request, files)

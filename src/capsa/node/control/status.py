@@ -22,7 +22,15 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.control.departure import DepartureHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
-from capsa.node.members.node_lists import contacts, name_silent, name_nodes, name_slowed, other_lines, page_of, peer_lines
+from capsa.node.members.node_lists import (
+    contacts,
+    name_nodes,
+    name_silent,
+    name_slowed,
+    other_lines,
+    page_of,
+    peer_lines,
+)
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.outages import OFFLINE_HINT

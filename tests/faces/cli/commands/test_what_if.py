@@ -36,9 +36,9 @@ def test_a_loss_is_told_in_words() -> None:
         "Without Ben: no file of yours lost, 12 with one copy left.",
         "Safe for your files: yes",
     ]
-    assert loss_lines(Loss((ben,), files=40, lost=1, one_copy=0, fewer=30, unknown=2)) == [
+    assert loss_lines(Loss((ben,), files=40, lost=1, one_copy=0, fewer=30, unknown=2, silent=("Cleo",))) == [
         "Without Ben: 1 file of yours lost, 30 with fewer copies than wanted.",
-        "Not known: 2 files whose other copies are on nodes that are offline.",
+        "Cleo did not answer, so the copies of 2 files could not be checked.",
         "Safe for your files: no",
     ]
 

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Sequence
+from shlex import quote
 from typing import Final
 
 from msgspec.structs import asdict
 
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
+from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
 from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
-from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
+from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_key, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.quantities import count_of, join, show_seconds, show_size
 from capsa.core.text.times import rfc3339
@@ -173,7 +175,7 @@ def _time_left(entry: BinDetails) -> str:
 
 async def _restore(options: Namespace, screen: Screen) -> Exit:
     to = None if options.key is None else typed_new_key(options.key, folder=options.recursive)
-    asked, skipped = _keys_to_restore(options), 0
+    asked, skipped, restored = _keys_to_restore(options), 0, list[str]()
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
         with Progress(screen, "restore") as progress:
             report = PutReport(screen, await ask_outlook(connection), many=options.recursive)
@@ -192,6 +194,14 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
                     else:
                         progress.end()
                         report.add(result)
+                        restored += [] if isinstance(result, FailedFile) else [result.key]
+            named = [key for some in asked for key in some] if to is None else [to]
+            async for written in write_to_disk(connection, named if options.recursive else (), restored):
+                progress.clear()
+                if isinstance(written, FailedFile):
+                    report.add(written)
+                else:
+                    screen.note(f"Restored to {one_line(str(written))}")
             report.sum_up()
     if skipped:
         screen.note(
@@ -248,7 +258,12 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
                     versions += not isinstance(one, FailedFile)
                     report.add(one)
             report.sum_up()
+        folder = Selection.of(next(iter(options.keys), ".")).key
+        backups = [one for one in (await BackupFolders.find(connection)).paths if not folder or overlap(one, folder)]
     screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
+    for key in sorted(max(one, folder, key=len) for one in backups):
+        command = f"capsa restore {quote(key)} --in-place --at {quote(options.at)}"
+        screen.note(f"The files of {one_line(key)} on the disk were not changed. To restore them: {one_line(command)}")
     if added:
         kept = "None was removed: --remove-added moves those of a named folder to the bin."
         fate = f"Moved {removed:,} to the bin." if options.remove_added else kept

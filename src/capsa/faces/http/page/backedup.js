@@ -7,8 +7,11 @@ import { ask } from "./dom.js";
 export async function backupAround(keys) {
   const { kept, backups } = await recentStatus();
   const found = [...kept, ...backups.filter(({ state }) => state === "elsewhere")].find((one) => keys.some((key) => key.startsWith(`${one.key}/`)));
-  return found && { key: found.key, where: found.computer ? `“${found.computer}”` : "this computer" };
+  return found && { key: found.key, here: !found.computer, where: found.computer ? `“${found.computer}”` : "this computer" };
 }
+
+// Say that a file of a backup was restored in capsa alone, and how to get it onto the disk.
+export const notOnDisk = ({ key }) => `The folder on the disk was not changed. To restore it there, run “capsa web” on the computer that backs up ${key}, and choose ${key} under Earlier days.`;
 
 // Ask before entries of a backup are changed by a `verb`. The promise gives null if they are of none.
 export async function askInBackup(entries, verb) {

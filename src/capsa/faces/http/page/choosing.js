@@ -1,14 +1,17 @@
 // Files and folders that a person drops or chooses, empty ones too, and the keys that they get.
 
+import { backupAround } from "./backedup.js";
 import { h, notify, notifyProblem } from "./dom.js";
 import { queue } from "./uploads.js";
 
 const SLOW_MS = 300;
 const HIDDEN = new Set([".DS_Store", "Thumbs.db", "desktop.ini"]);
 
-function enqueue(found) {
+async function enqueue(found) {
   const wanted = found.filter(({ key }) => !HIDDEN.has(key.slice(key.lastIndexOf("/") + 1)));
-  if (wanted.length) queue.add(wanted);
+  const backup = await backupAround(wanted.map(({ key }) => key)).catch(() => null); // if the node is away, the upload says so
+  if (backup) notifyProblem(new Error(`Nothing was uploaded, because ${backup.key} is the backup of a folder on ${backup.where}. Put the files into that folder on the disk, or upload them to another folder.`));
+  else if (wanted.length) queue.add(wanted);
 }
 
 const chosen = (prefix, files) => enqueue([...files].map((file) => ({ key: prefix + (file.webkitRelativePath || file.name), file })));

@@ -1,7 +1,8 @@
 // All that is known of a file: where its copies are, its versions, and what can be done with it.
 
 import { call, fileUrl, keyPath } from "./api.js";
-import { button, h, notify, notifyProblem, openDialog } from "./dom.js";
+import { backupAround, notOnDisk } from "./backedup.js";
+import { ask, button, h, notify, notifyProblem, openDialog } from "./dom.js";
 import { copiesOf, kindOf } from "./filewords.js";
 import { icon } from "./icons.js";
 import { move, rename } from "./moves.js";
@@ -44,9 +45,18 @@ export function openDetails(entry, remove) {
     ].filter(Boolean).flat());
     versions.replaceChildren(...all.map((one) => h("li", {}, h("div", {}, h("span", {}, one.current ? "Newest" : `Version ${one.number}`), h("span", { class: "quiet" }, `${dayAndTime(one.file.mtime)} · ${size(one.file.size)}`)),
       h("a", { class: "button bare", href: `${fileUrl(key)}?${new URLSearchParams({ version: one.id, download: true })}`, download: entry.name, title: "Download", "aria-label": `Download version ${one.number}` }, icon("download")),
-      !one.current && button("Bring back", act(async () => {
+      !one.current && button("Restore", act(async () => {
+        const [backup, { local }] = await Promise.all([backupAround([key]), call("GET", "/to-do")]);
+        const toDisk = local && backup?.here;
+        if (toDisk && !await ask(`Restore version ${one.number}?`, "It replaces the file on the disk. If that file differs, it is stored under Files first.", "Restore")) return;
         const stored = await call("POST", "/copies", { source: key, version: one.id, to: key });
-        notify(`Version ${one.number} is the newest again.`);
+        if (toDisk) {
+          await call("POST", "/local/backups/restore", { key, at: "now", into: null, wait: true });
+          dialog.close();
+          location.hash = "#/backups/";
+          return;
+        }
+        notify(`Version ${one.number} is the newest again.${backup ? ` ${notOnDisk(backup)}` : ""}`);
         dispatchEvent(new CustomEvent("stored", { detail: [{ ...one.file, ...stored }] }));
         await show();
       })))));

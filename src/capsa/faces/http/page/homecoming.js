@@ -37,7 +37,7 @@ export function showOffer(place) {
     const text = location.hash.startsWith("#/homecoming") ? ""
       : left.length ? `${left.length === 1 ? `The folder ${left[0].key} is` : `${count(left.length, "folder")} are`} not back on this computer yet.`
       : localStorage.getItem(BEGUN) ? "You have not said yet which computer was lost." : "";
-    if (text !== shown) place.replaceChildren(...(text ? [h("div", { class: "sheet actions" }, text, h("a", { class: "button primary", href: "#/homecoming/" }, "Bring my folders back …"))] : []));
+    if (text !== shown) place.replaceChildren(...(text ? [h("div", { class: "sheet actions" }, text, h("a", { class: "button primary", href: "#/homecoming/" }, "Restore my folders …"))] : []));
     shown = text;
   }
   for (const event of ["hashchange", "capsa:changed", "visibilitychange"]) addEventListener(event, look);
@@ -47,7 +47,7 @@ export function showOffer(place) {
 
 export async function show(_place, main) {
   const computers = step("Say which computer was lost");
-  const folders = step("Bring your folders back");
+  const folders = step("Restore your folders");
   const bars = new Map();
   let jobs = new Map();
   let timer = 0;
@@ -76,7 +76,7 @@ export async function show(_place, main) {
       h("p", {}, left.length ? "Each comes back as it was at its last whole backup, and is then backed up as before. No file on this computer is overwritten."
         : [...own, ...unscheduled].some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length || unscheduled.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
       h("ul", { class: "items" }, own.map(folderRow), unscheduled.map(unscheduledRow)),
-      ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
+      ready.length > 0 && h("p", {}, button("Restore my folders", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
         "A backup needs your keys, and they lock again soon.", button("Let capsa unlock them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
       Object.entries(backups.on_problem).map(([name, command]) =>
@@ -110,12 +110,12 @@ export async function show(_place, main) {
     const confirmed = (question, text, label, path, more) => button(`${label} …`, async () => await ask(question, text, label, { danger: true }) && act([folder], path, more), { look: "plain" });
     return h("li", {}, lines, problem ? h("p", { class: "bad", role: "alert" }, problem) : null, h("p", { class: "actions" },
       button("Another place …", async () => {
-        const into = await chooseLocal(`Bring ${folder.key} back into`, "Restore here");
+        const into = await chooseLocal(`Restore ${folder.key} into`, "Restore here");
         if (into) await act([folder], "/local/backups/relocate", { into, wait: true });
       }, { look: "plain" }),
       job && button("Restore without waiting", () => act([folder], "/restorations"), { look: "plain" }),
       job?.progress && confirmed("Continue although files are missing?", "The folder is backed up as it is on this computer. If members are off, wait for them instead, and try again.", "Continue without them", "/backups/resume", { anyway: true }),
-      confirmed(`Stop backing up ${folder.key}?`, "What is stored stays under Files. The folder is not brought back to this computer.", "Do not bring it back", "/backups/dismiss")));
+      confirmed(`Stop backing up ${folder.key}?`, "What is stored stays under Files. The folder is not restored to this computer.", "Do not restore it", "/backups/dismiss")));
   }
 
   // Show how far the folders are, until one of them is done.

@@ -1,6 +1,7 @@
 // A folder as it was on an earlier day, by the snapshots that show it.
 
 import { call, fileUrl } from "./api.js";
+import { backupAround, notOnDisk } from "./backedup.js";
 import { ask, button, empty, h, notify, notifyProblem } from "./dom.js";
 import { openChanges } from "./changes.js";
 import { download } from "./downloads.js";
@@ -56,7 +57,7 @@ export async function makeSnapshot(folder) {
 function none(folder, snapshots) {
   const others = [...new Set(snapshots.map(({ prefix }) => prefix))].filter((prefix) => `${prefix}/`.startsWith(folder)).sort();
   return h("div", {}, h("h1", {}, folder.split("/").at(-2) ?? "Files"), empty("clock", "No earlier days yet",
-    "A snapshot lets you see and bring back everything as it is now, whatever you change or remove later.",
+    "A snapshot lets you see and restore everything as it is now, whatever you change or remove later.",
     button("Make a snapshot now", () => makeSnapshot(folder), { look: "primary" }), h("a", { class: "button", href: hashOf(folder) }, "Back to today")),
   others.length > 0 && h("p", { class: "others" }, "There are earlier days of: ", others.flatMap((prefix, index) => [index ? ", " : "", h("a", { href: pastHash(`${prefix}/`) }, prefix)])));
 }
@@ -72,7 +73,7 @@ class Past {
     this.body = h("div", {});
     this.rows = new Rows({
       label: "Files as they were",
-      head: ["Name", "Changed", "Size", "Bring back"].map((label, index) => h("div", { role: "columnheader", class: ["name", "time", "size", "more"][index] }, h("span", { class: index === 3 ? "heard" : "sort" }, label))),
+      head: ["Name", "Changed", "Size", "Restore"].map((label, index) => h("div", { role: "columnheader", class: ["name", "time", "size", "more"][index] }, h("span", { class: index === 3 ? "heard" : "sort" }, label))),
       make: makePastRow,
       fill: (row, index) => row.fill(this.entries.all[index], this.at),
       click: (event, index) => this.click(event, this.entries.all[index]),
@@ -87,7 +88,7 @@ class Past {
           button("Make a snapshot now", () => makeSnapshot(folder), { look: "plain" }))),
       h("div", { class: "title" }, h("div", {}, parts.length > 0 && this.crumbs, h("h1", {}, this.name), this.told),
         h("div", { class: "actions" }, button("Download", () => download([folderOf(folder)], { at: this.at }).catch(notifyProblem), { picture: "download" }),
-          button(folder ? "Bring this folder back" : "Bring everything back", () => this.bringBack(folder, this.name), { picture: "again" }))),
+          button(folder ? "Restore this folder" : "Restore everything", () => this.bringBack(folder, this.name), { picture: "again" }))),
       this.body);
   }
 
@@ -170,7 +171,7 @@ class Past {
       this.close = null;
       this.rows.go(this.entries.indexOf(entry.key));
     };
-    viewer.show({ ...entry, at: this.at, about: then, tools: [button("Bring back", () => this.bringBack(entry.key, entry.name), { picture: "again" })] }, `${fileUrl(entry.key)}?${new URLSearchParams({ at: this.at })}`);
+    viewer.show({ ...entry, at: this.at, about: then, tools: [button("Restore", () => this.bringBack(entry.key, entry.name), { picture: "again" })] }, `${fileUrl(entry.key)}?${new URLSearchParams({ at: this.at })}`);
   }
 
   // Have today what was there then; what came later stays. A backup follows its folder, so that is restored instead.
@@ -179,12 +180,13 @@ class Past {
     if (local && kept.some((one) => key.startsWith(`${one.key}/`))) return openRestore(bare(key), { home: true, snapshot: this.days[this.index] }).catch(notifyProblem);
     const folder = !key || key.endsWith("/");
     const when = dayInFull(this.days[this.index].created);
-    if (folder && !(await ask(`Bring ${key ? name : "everything"} back?`, `All files in it will be as they were on ${when}. What you added later stays, and so do today's versions.`, "Bring back"))) return;
-    const end = notify(`Bringing ${key ? name : "everything"} back …`, { seconds: 3600 });
+    if (folder && !(await ask(`Restore ${key ? name : "everything"}?`, `All files in it will be as they were on ${when}. What you added later stays, and so do today's versions.`, "Restore"))) return;
+    const end = notify(`Restoring ${key ? name : "everything"} …`, { seconds: 3600 });
     try {
       const { files } = await call("POST", "/snapshots/restore", { key: folder ? key.slice(0, -1) : key, at: this.at });
       const text = !files.length ? `${key ? name : "Everything"} is the same today.` : folder ? `${count(files.length, "file")}${key ? ` of ${name}` : ""} ${files.length === 1 ? "is as it was" : "are as they were"} on ${when}.` : `${name} is as it was on ${when}.`;
-      notify(text, { label: "Show", action: () => { location.hash = hashOf(folder ? key : folderPart(key)); } });
+      const backup = await backupAround([key]) ?? kept.find((one) => folder && one.key.startsWith(key));
+      notify(backup ? `${text} ${notOnDisk(backup)}` : text, { label: "Show", action: () => { location.hash = hashOf(folder ? key : folderPart(key)); } });
     } catch (problem) {
       notifyProblem(problem);
     } finally {

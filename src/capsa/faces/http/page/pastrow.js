@@ -34,7 +34,7 @@ export function makePastRow(act) {
     save.download = entry.name;
     save.title = `Download ${entry.name}`;
     save.setAttribute("aria-label", save.title);
-    back.title = `Bring back ${entry.name}`;
+    back.title = `Restore ${entry.name}`;
     back.setAttribute("aria-label", back.title);
   }
   return { cells: [name, time, bytes, h("div", { role: "gridcell", class: "more" }, save, back)], fill };

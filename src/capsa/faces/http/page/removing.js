@@ -1,4 +1,4 @@
-// Remove files and folders, and take them back.
+// Remove files and folders, and restore them.
 
 import { call, keyPath, Problem } from "./api.js";
 import { meanwhile, notify, notifyProblem } from "./dom.js";
@@ -21,7 +21,7 @@ export async function removeEntries(entries, gone, back) {
     })());
   } finally {
     gone(removed.map(({ key }) => key));
-    if (removed.length) notify(`${nameOf(removed)} ${removed.length === 1 ? "is" : "are"} removed.`, { label: "Undo", action: () => meanwhile("Taking it back …", undo(keys)).catch(notifyProblem).then(back) });
+    if (removed.length) notify(`${nameOf(removed)} ${removed.length === 1 ? "is" : "are"} removed.`, { label: "Undo", action: () => meanwhile("Restoring …", undo(keys)).catch(notifyProblem).then(back) });
   }
 }
 
@@ -31,14 +31,14 @@ async function undo(keys) {
   checkBack(answers);
 }
 
-// Take a file or a folder back from the bin, and return the key that it has now.
-export async function takeBack(key) {
-  const done = await meanwhile(`Taking ${bare(key)} back …`, call("POST", "/bin/restore", { key }));
+// Restore a file or a folder from the bin. Return the `key` that it has now, and its `path` if it was written to the disk.
+export async function restoreRemoved(key) {
+  const done = await meanwhile(`Restoring ${bare(key)} …`, call("POST", "/bin/restore", { key }));
   checkBack([done]);
-  return done.key;
+  return done;
 }
 
 function checkBack(answers) {
   const failed = answers.reduce((sum, one) => sum + one.failed, 0);
-  if (failed) throw new Problem({ title: `${count(failed, "file")} did not come back.`, hint: answers.find((one) => one.failed).failure });
+  if (failed) throw new Problem({ title: `${count(failed, "file")} could not be restored.`, hint: answers.find((one) => one.failed).failure });
 }

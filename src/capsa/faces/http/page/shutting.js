@@ -3,12 +3,9 @@
 import { call } from "./api.js";
 import { button, h, notify, notifyProblem, openDialog } from "./dom.js";
 import { endangered, lossLines } from "./loss.js";
-import { count, size } from "./words.js";
+import { count, list, size } from "./words.js";
 
-const NAMED_MAX = 8;
 const ALONE = "No other computer is on now. Leave this one on until one is: only then does it take effect.";
-
-const list = (names) => names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "");
 
 // `changed` is called after a change, as below.
 export async function openRemoval(person, changed) {

@@ -8,6 +8,10 @@ export function size(bytes) {
   return unit === 0 ? count(bytes, "byte") : `${bytes < 9.95 ? bytes.toFixed(1) : Math.round(bytes)} ${UNITS[unit]}`;
 }
 
+const NAMED_MAX = 8;
+
+export const list = (names) => names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "");
+
 const NUMBER = new Intl.NumberFormat("en"); // to make one takes longer than to use it
 
 export const count = (number, thing, things = `${thing}s`) => `${NUMBER.format(number)} ${number === 1 ? thing : things}`;

@@ -149,8 +149,11 @@ async def get_bin(call: Call, query: InBin) -> BinRows:
 
 @routes.add("POST", "/api/v1/bin/restore")
 async def restore_row(call: Call, body: Row) -> TakenBack:
-    """Restore a file or a folder, with all versions."""
-    return await take_back(await call.connection(), body.key)
+    """Restore a file or a folder, with all versions.
+
+    For a browser at this computer, what belongs to one of its backups is also written to the disk.
+    """
+    return await take_back(await call.connection(), body.key, to_disk=call.is_local)
 
 
 @routes.add("POST", "/api/v1/bin/undo")

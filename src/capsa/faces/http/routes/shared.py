@@ -142,6 +142,7 @@ async def copy(call: Call, body: CopyFile) -> StoredFile:
             found.key, check_new_key(body.to), version=found.version, new_version=True, expected=expected
         )
         return copied
+    await call.files.check_write(body.to, {})
     async with await call.client.open(body.source, version=body.version) as file:
         content = as_foreign(await call.connection(), pieces())
         return await call.client.write(body.to, content, expected=expected, new_version=True, wait=False)

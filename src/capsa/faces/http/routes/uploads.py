@@ -94,7 +94,7 @@ class NewFolder(Struct, frozen=True):
 @routes.add("POST", "/api/v1/folders", status=201)
 async def make_folder(call: Call, body: NewFolder) -> StoredFile:
     """Make an empty folder."""
-    key = check_new_key(body.key)
+    await call.files.check_write(key := check_new_key(body.key), {})
     folder = await asyncio.to_thread(TemporaryDirectory, prefix="capsa-")
     try:
         async for outcome in call.client.put_folder(folder.name, key, wait=False):
@@ -117,6 +117,7 @@ async def list_uploads(call: Call) -> UploadList:
 async def begin_upload(call: Call, body: NewUpload) -> Response:
     """Begin an upload, or find it again."""
     wanted = Wanted(check_new_key(body.key), body.size, body.modified, conditions_of(call.request))
+    await call.files.check_write(wanted.key, body.options)
     expected = await check_conditions(call, wanted.key, wanted.conditions)
     upload = uploads_of(call).begin(wanted, body.options, expected)
     return _answer(upload, 201, uploads_of(call).offer(upload))

@@ -1,0 +1,93 @@
+"""Write files that were restored from the bin into the backed-up folder on this computer's disk that they belong to.
+
+A backup follows its folder, so a file that is back in the catalog alone would be in no later snapshot.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator, Collection, Mapping
+from pathlib import Path
+from shlex import quote
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import find_place
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.restore.places import folder_of
+from capsa.api.restore.run import restore_folder
+from capsa.api.results import FailedFile
+from capsa.api.snapshots.listing import find_snapshots
+from capsa.client.files.disk_paths import name_of, status_of
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.names import SEPARATOR, folders_of, lies_in
+from capsa.core.files.pages import Kind
+from capsa.errors import CapsaError, NotFoundError, RefusedError
+from capsa.runtime import Lane
+
+
+class BackupFolders(Struct, frozen=True):
+    """The folders that are backed up from this computer, by the names of their backups."""
+
+    paths: Mapping[str, Path]
+
+    @classmethod
+    async def find(cls, connection: HomeConnection) -> BackupFolders:
+        """Return them. A snapshot's path counts only if this computer has noted it: a thief may have made that."""
+        root, snapshots = connection.home.root, await find_snapshots(connection)
+        made = {(folder, one.prefix) for one in snapshots if one.run and one.run.owns and (folder := folder_of(one))}
+        paths = {key: folder for folder, key in sorted(made) if find_place(root, folder) == (folder, key)}
+        rules = settings_or_defaults(root).keep or ()
+        return cls(paths | {rule.key: Path(rule.folder) for rule in rules if not rule.stdin_from})
+
+    def backup_of(self, key: str) -> str | None:
+        """Return the name of the innermost backup that contains a key."""
+        return next((folder for folder in sorted(folders_of(key), reverse=True) if folder in self.paths), None)
+
+    def path_of(self, key: str) -> Path | None:
+        """Return where a key is on the disk; None if no backup contains it."""
+        if (backup := self.backup_of(key)) is None:
+            return None
+        return self.paths[backup].joinpath(*map(name_of, key.removeprefix(backup + SEPARATOR).split(SEPARATOR)))
+
+    def has_other(self, key: str, version: VersionEntry | None) -> bool:
+        """Whether something is on the disk at a key that is not this version, judging by its size and time."""
+        if (path := self.path_of(key)) is None or (found := status_of(path, follow=False)) is None:
+            return False
+        if version is None or version.kind is Kind.FOLDER:
+            return version is None or not os.path.isdir(path)  # noqa: PTH112 - it never raises
+        return found.st_size != version.size or found.st_mtime_ns != version.mtime_ns
+
+    def find_lacking(self, asked: Collection[str], restored: Mapping[str, VersionEntry]) -> list[str]:
+        """Return what is to be written: the restored files that the disk lacks, or the `asked` folders that it does."""
+        lacking = set[str]()
+        for key, version in restored.items():
+            named = [one for one in sorted(folders_of(key)) if any(not top or lies_in(one, top) for top in asked)]
+            missing = [one for one in (*named, key) if (path := self.path_of(one)) and not os.path.lexists(path)]
+            lacking.update(missing[:1] or [key] * self.has_other(key, version))
+        return sorted(lacking)
+
+
+async def write_to_disk(
+    connection: HomeConnection, asked: Collection[str], restored: Collection[str]
+) -> AsyncIterator[Path | FailedFile]:
+    """Write those `restored` keys to the disk that belong to a backup of this computer; yield the paths, or failures.
+
+    `asked` are the files and folders that were named. Nothing on the disk is replaced.
+    """
+    folders = await BackupFolders.find(connection)
+    views = await (await connection.contents()).look_up_all(filter(folders.backup_of, restored))
+    versions = {key: view.current for key, view in views.items() if view.current}
+    for key in await connection.workers.run(Lane.DISK, folders.find_lacking, asked, versions):
+        top, path = folders.paths[folders.backup_of(key) or ""], Path(folders.path_of(key) or "")
+        try:
+            if status_of(top) is None:
+                raise NotFoundError(f"The folder {top} is not there; its disk may not be mounted.")
+            if (done := await restore_folder(connection, str(path), None, {"at": "now"})).failed:
+                raise RefusedError(f"A different file is at {path}, and was kept." if done.different else done.failure)
+        except CapsaError as error:
+            hint = f"To fetch it into a folder, run: capsa get -r {quote(key)} -o DIR"
+            yield FailedFile(key, RefusedError(f"It is back in capsa, but not on the disk. {error.message}", hint))
+        else:
+            yield path
