@@ -12,9 +12,8 @@ from playwright.sync_api import expect
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.api.household import fill
 from tests.browser.conftest import DESKTOP, check_accessible, log_in, press
-from tests.faces.cli.inprocess import run_well
-from tests.faces.cli.networks import start
 from tests.faces.http.conftest import Site
+from tests.releases.capsas import TODAY
 
 pytestmark = pytest.mark.big
 PATIENCE_MS = 180_000
@@ -24,10 +23,10 @@ PATIENCE_MS = 180_000
 def photos(site, tmp_path):
     """A folder with a schedule. Between its two backups, one photo was deleted and one was edited."""
     folder = fill(tmp_path / "Photos", "sea.txt", "lake.txt", *(f"{number}.txt" for number in range(10)))
-    run_well(site.home, "backup", str(folder), "--daily", "03:00")
+    TODAY.ask(site.home, "backup", str(folder), "--daily", "03:00")
     (folder / "sea.txt").unlink()
     (folder / "lake.txt").write_text("edited")
-    run_well(site.home, "backup", str(folder))
+    TODAY.ask(site.home, "backup", str(folder))
     return folder
 
 
@@ -66,15 +65,15 @@ def test_an_upload_into_a_backup_is_refused(photos, site, open_page):
 
 def test_a_recovery_names_the_suspended_holder_and_announces_no_loss(tmp_path, browser):
     ann, ben, new = tmp_path / "ann", tmp_path / "ben", tmp_path / "new"
-    run_well(ben, "init", "--name", "Ben", "--copies", "1")
+    TODAY.ask(ben, "init", "--name", "Ben", "--copies", "1")
     with ExitStack() as stack:
-        holder = stack.enter_context(start(ben))
-        invite = run_well(ben, "invite").last["invite"]
-        joined = run_well(ann, "join", "--name", "Ann", stdin=invite.encode())
-        (words := tmp_path / "words").write_text(joined.last["phrase"])
-        run_well(ann, "backup", str(fill(tmp_path / "Documents", "letter.txt", "tax.txt")))
-        (card := tmp_path / "card").write_text(run_well(ben, "card").last["card"])
-        run_well(new, "recover", str(card), "--name", "new", "--phrase-file", str(words))
+        holder = stack.enter_context(TODAY.up(ben))
+        invite = TODAY.ask(ben, "invite")["invite"]
+        joined = TODAY.ask(ann, "join", "--name", "Ann", stdin=invite)
+        (words := tmp_path / "words").write_text(joined["phrase"])
+        TODAY.ask(ann, "backup", str(fill(tmp_path / "Documents", "letter.txt", "tax.txt")))
+        (card := tmp_path / "card").write_text(TODAY.ask(ben, "card")["card"])
+        TODAY.ask(new, "recover", str(card), "--name", "new", "--phrase-file", str(words))
         node = stack.enter_context(NodeProcess.started(new, "--listen", "none", "--http", "127.0.0.1:0"))
         page = stack.enter_context(browser.new_context(viewport=DESKTOP)).new_page()
         page.set_default_timeout(PATIENCE_MS)

@@ -19,6 +19,7 @@ from capsa.api.search.find import find_files
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.drill import Outcome
+from capsa.core.health.files import Safety
 from capsa.faces.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
 from tests.scenarios import test_previews
@@ -86,11 +87,33 @@ def test_no_check_reports_a_loss_after_a_recovery_while_the_holder_hangs(among, 
         report = await net.at("ann", verify_copies)
         assert (report.lost, report.damaged_snapshots, [one.name for one in report.away]) == (0, (), ["ben"])
         assert (await net.at("ann", prove_file, ("letter",))).unchecked == ("ben",)
-        assert not (await net.at("ann", ask_health)).lost
+        await asyncio.sleep(120)
+        await check_health(net)
         tried = await net.at("ann", drill)
         assert (tried.outcome, tried.silent) == (Outcome.UNREACHABLE, ("ben",))
         hanging.clear()
         assert await net.can_read("ann", "film")
+        await asyncio.sleep(600)
+        health = await net.at("ann", ask_health)
+        assert (health.files, health.lost, health.unknown) == (2, 0, 0)
+
+
+async def check_health(net):
+    health = await net.at("ann", ask_health)
+    assert not health.lost and health.sentence.startswith("ben did not answer, so not all copies"), health
+
+
+def test_the_status_of_a_new_computer_reports_no_loss_while_the_holder_hangs(among, hanging):
+    @among("ann ben", bare="ann")
+    async def story(net):
+        await lose_laptop(net)
+        hang(net, hanging, "ben")
+        await net.circle.cut_power("ann")
+        net.circle.start("ann")
+        for _ in range(3):
+            await asyncio.sleep(120)
+            health = await net.at("ann", ask_health)
+            assert not health.lost and health.safety is not Safety.LOST, health
 
 
 def test_a_file_that_no_holder_has_is_still_reported_as_lost(among, hanging):

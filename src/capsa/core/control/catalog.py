@@ -7,7 +7,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from capsa.core.control.status import NamedNodes
+from capsa.core.members.named_nodes import NamedNodes
 from capsa.core.messages import Blob, Blobs, Claims16, Count, Id, Ids, Indexes, Message, Text
 
 

@@ -6,8 +6,8 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
-from capsa.core.control.status import NamedNodes
 from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.members.named_nodes import NamedNodes
 from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes, Text
 
 BATCH_SIZE: Final = 8

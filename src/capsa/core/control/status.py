@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from capsa.core.bucket.budget import Budget, Usage
-from capsa.core.members.named_nodes import Away, NamedNode
+from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
 MISPLACED: Final = "was deleted, moved or replaced while the node ran"
@@ -16,7 +16,6 @@ MISPLACED: Final = "was deleted, moved or replaced while the node ran"
 ROADS_FOUND_MAX: Final = 256
 
 Addresses: TypeAlias = Annotated[tuple[Text, ...], Meta(max_length=16)]
-NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]
 
 
 class Holders(Message, frozen=True, array_like=True):

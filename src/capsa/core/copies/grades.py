@@ -15,6 +15,7 @@ from msgspec import Meta, Struct
 from capsa.core.copies.holder_status import ClaimRange, HolderStatus, count_copies
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
+from capsa.core.members.named_nodes import NamedNodes
 from capsa.core.messages import LIST_MAX, Claims16, Count, Counts, Id, Message, Root, Text
 
 
@@ -188,6 +189,8 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """Whether this node has the one wanted copy of data that another computer stored without a local copy."""
     damaged_own: Count = 0
     """Damaged blocks in this node's store that only claims of its owner keep."""
+    unanswered: NamedNodes = ()
+    """The members that have not told which blocks of the owner's other computers they have."""
 
     @property
     def current(self) -> FileCount | None:

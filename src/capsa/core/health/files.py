@@ -190,6 +190,11 @@ def targets_to_check(facts: FileFacts, count: FileCount) -> list[TargetLine]:
 
 def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now: datetime) -> FileJudgment:
     """Judge files that are on no computer that is known to have them."""
+    offline = {line.node for line in facts.silent}
+    hanging = [one.name for one in facts.summary.unanswered if one.node not in offline]
+    if hanging and (count is None or grade is Grade.UNKNOWN):
+        sentence = f"{_name_few(hanging)} did not answer, so not all copies of your files could be checked."
+        return FileJudgment(Safety.RISK, sentence, "Leave the computers on: capsa asks again.", is_problem=True)
     if count is None and grade is Grade.UNKNOWN and any(map(is_resting, facts.silent)):  # as after a restart
         return _judge_waiting(facts, facts.silent, "Some data may be only there.", now, is_problem=True)
     if count is None:  # it may be the rest of a put that never ended

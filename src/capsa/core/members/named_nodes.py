@@ -31,4 +31,5 @@ class AwayLine(msgspec.Struct, frozen=True, array_like=True):
     until: Count = 0
 
 
+NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]
 Away: TypeAlias = Annotated[tuple[AwayLine, ...], Meta(max_length=1024)]

@@ -23,6 +23,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
+from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import RELEASED_ELSEWHERE
 from capsa.node.state.tables import EMPTIED, REFILLING
@@ -115,6 +116,7 @@ class GradeHandlers(Component):
             resting=loop_time() < self._rest_until,
             has_only_copy=any(fault.grade is Grade.UNCOPIED and fault.copies for fault in faults),
             damaged_own=await self._damage.count_own_blocks(),
+            unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
         )
 
     async def _is_whole(self) -> bool:

@@ -125,6 +125,10 @@ class Census(Component):
         """Return the nodes that have listed their claims since the other computers' heads last changed."""
         return set(self.heard) if self._heads == self.other_heads() else set()
 
+    def unanswered(self) -> set[NodeId]:
+        """Return the nodes that were online at the last look, and did not answer it."""
+        return self._tried - self.heard.keys()
+
     def _is_recent(self) -> bool:
         return self._heads == self.other_heads() and loop_time() < self._looked_at + 2 * self._timing.confirm
 

@@ -49,6 +49,8 @@ class Inheritance(Component):
         self._fetcher = fetcher
         self._sender = sender
         self._releases = releases
+        self.silent = set[NodeId]()
+        """The nodes that left a question of `recount` unanswered, since the search last cleared this."""
 
     async def take(self, part: ClaimPart) -> bool:
         """Store an inherited part, and count its copies from now on; return False if they are counted already."""
@@ -82,13 +84,15 @@ class Inheritance(Component):
         claims = {item.claim for item in part.items} - released
         here = set(part.ids) - set(await self._store.missing(part.ids))
         with self._copies.asking() as asking:
-            asked, present = defaultdict(set, await self._survey.find(part, claims)), self._liveness.present()
+            asked = defaultdict(set, await self._survey.find(part, claims, self.silent))
+            present = self._liveness.present()
             offered = {index for index, nodes in asked.items() if nodes}
             counted = await self._on_disk(self._copies.held, part.digest)
             for node, bits in counted.items():
                 for index in indexes_of(bits) if node in present else ():
                     asked[index].add(node)
             found = await self._survey.prove(part.ids, asked, here=here)
+            self.silent |= found.silent
             answers: dict[NodeId, HeldBlocks] = {}
             for node in sorted(set[NodeId]().union(*asked.values())):
                 proven = [index for index in sorted(asked) if node in found.holders[index]]

@@ -126,20 +126,27 @@ class InheritanceSearch(Component):
         """Take the inherited parts of these nodes. One that fails is asked again after ever longer pauses."""
         earlier = await self._on_disk(self._copies.known_parts)
         seen = set(earlier)
+        self._inheritance.silent.clear()
         for node in nodes:
             try:
                 async with asyncio.timeout(_MEMBER_SECONDS):
                     await self._ask(node, seen)
             except (CapsaError, TimeoutError) as error:
                 _log.debug("node %s could not be asked for its claims: %r", node.hex()[:8], error)
-                self._failures[node] += 1
-                self._failed.add(node, times=self._failures[node] ** 2)
-            else:
-                while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
-                    if part := await self._inherited(earlier.pop()):
-                        await self._inheritance.count(part)
-                self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
-                await self._save_value(_PROGRESS, self._progress)
+                self._postpone(node)
+                continue
+            while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
+                if part := await self._inherited(earlier.pop()):
+                    await self._inheritance.count(part)
+            if node in self._inheritance.silent:  # it has listed its claims, but not told which blocks it has
+                self._postpone(node)
+                continue
+            self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
+            await self._save_value(_PROGRESS, self._progress)
+
+    def _postpone(self, node: NodeId) -> None:
+        self._failures[node] += 1
+        self._failed.add(node, times=self._failures[node] ** 2)
 
     async def _ask(self, node: NodeId, seen: set[bytes]) -> None:
         parts: AsyncIterator[ClaimPart]

@@ -195,11 +195,14 @@ class Survey(Component):
                 group.create_task(ask(node, indexes))
         return found
 
-    async def find(self, part: ClaimPart, claims: Container[ClaimId]) -> dict[int, set[NodeId]]:
+    async def find(
+        self, part: ClaimPart, claims: Container[ClaimId], silent: set[NodeId] | None = None
+    ) -> dict[int, set[NodeId]]:
         """Return which nodes say that they have the blocks of these offloaded claims, whoever stored them, by index.
 
         Blocks that neither they nor this home have are left out. Asked first are the likely holders, and the owner's
-        other nodes; all others only for blocks that too few of these have.
+        other nodes; all others only for blocks that too few of these have. Nodes that are asked and do not answer are
+        added to `silent`.
         """
         wanted: dict[BlockId, int] = {}
         for block, _, item in part.blocks:
@@ -217,7 +220,10 @@ class Survey(Component):
         found: dict[BlockId, set[NodeId]] = {block: set() for block in wanted}
 
         async def ask(asked: Mapping[BlockId, Iterable[NodeId]]) -> None:
-            for node, blocks in (await self._fetcher.find(_by_node(asked))).items():
+            answers = await self._fetcher.find(questions := _by_node(asked))
+            if silent is not None:
+                silent.update(questions.keys() - answers.keys())
+            for node, blocks in answers.items():
                 for block in blocks:
                     found[block].add(node)
 

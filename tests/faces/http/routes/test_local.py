@@ -14,6 +14,7 @@ from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.http.app import OPERATIONS
 from capsa.faces.http.logins import Logins
 from tests.api.household import fill
+from tests.faces.cli.inprocess import run_well
 from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.steady
@@ -114,3 +115,24 @@ def test_keys_and_backups_that_overlap_are_refused_or_reported(tmp_path):
         assert refused.status == 409 and b"overlaps the backup photos" in refused.body
         [warning] = site.local("POST", "/settings/keys", key | {"folder": None}).json["warnings"]
         assert "can only read the backup photos" in warning
+
+
+def test_nothing_is_uploaded_into_a_backup_and_only_this_computer_restores_to_its_disk(tmp_path):
+    home, folder = tmp_path / "ann", fill(tmp_path / "Photos", "sea", "lake", *map(str, range(10)))
+    capsa.create_home(home, name="Ann", copies=0)
+    run_well(home, "backup", str(folder))
+    for name in ("sea", "lake"):
+        (folder / name).unlink()
+    run_well(home, "backup", str(folder))
+    with NodeProcess.started(home, "--listen", "none", "--http", "127.0.0.1:0") as node:
+        site = Site(home, str(node.http))
+        for refused in (
+            site.file("PUT", "Photos/new", b"new"),
+            site.call("POST", "/uploads", {"key": "Photos/new", "size": 3}),
+            site.call("POST", "/folders", {"key": "Photos/new"}),
+        ):
+            assert refused.status == 409 and "Photos is the backup of a folder on a disk" in refused.json["title"]
+        assert site.file("PUT", "Photos of Ben/new", b"new").status == 201
+        assert site.call("POST", "/bin/restore", {"key": "Photos/lake"}).json["path"] == ""
+        assert site.local("POST", "/bin/restore", {"key": "Photos/sea"}).json["path"] == str(folder / "sea")
+    assert [(folder / name).exists() for name in ("sea", "lake")] == [True, False]
