@@ -20,6 +20,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.drill import Outcome
 from capsa.core.health.files import Safety
+from capsa.errors import UnreachableError
 from capsa.faces.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
 from tests.scenarios import test_previews
@@ -91,6 +92,8 @@ def test_no_check_reports_a_loss_after_a_recovery_while_the_holder_hangs(among, 
         await check_health(net)
         tried = await net.at("ann", drill)
         assert (tried.outcome, tried.silent) == (Outcome.UNREACHABLE, ("ben",))
+        with pytest.raises(UnreachableError, match="could not be asked: ben"):
+            await net.at("ann", lambda home: home.link.fetch(bytes(32)))
         hanging.clear()
         assert await net.can_read("ann", "film")
         await asyncio.sleep(600)

@@ -17,6 +17,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.catalog.recovery import OWN_FILES, hear_elsewhere
+from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.drill.link import DrillLink, Turn
@@ -29,7 +30,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.catalog import DeviceReport, HearElsewhere, HearTarget, TellDevice
-from capsa.core.control.status import Unfinished, UnfinishedReply
+from capsa.core.control.status import Holders, Unfinished, UnfinishedReply
 from capsa.core.control.targets import TargetLine
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
 from capsa.core.files.names import SEPARATOR
@@ -123,6 +124,9 @@ class Trial:
         found = {*self._missed, Outcome.PASSED if self._files else Outcome.EMPTY}
         missed = islice(chain.from_iterable(self._missed.get(reason, ()) for reason in Outcome), NAMED_MAX)
         outcome = next(one for one in Outcome if one in found)
+        if outcome is Outcome.UNREACHABLE and not (silent or self._target):
+            # A node may send its heads, and hang when it is asked for any block.
+            silent = tuple(sorted((await ask_holders(self._link, Holders((bytes(32),)))).silent_names()))
         snapshots = len(self._snapshots) - self._unlisted
         return Drill(outcome, self._stored, self._files, self._size, snapshots, self._missing, tuple(missed), silent)
 

@@ -16,6 +16,7 @@ from itertools import chain
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
+from capsa.core.text.quantities import join
 from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import (
     CapsaError,
@@ -31,12 +32,14 @@ from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
+from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import OpenQuestion
 from capsa.stores.base import BlockStore, first_of
 
 _AT_ONCE = 2
 _GATHERED_AT_ONCE = 8
+_NAMED_MAX = 3
 _DIAL_AGAIN_SECONDS = 30.0
 """How long `gather` does not wait again for nodes that it dialled in vain: every command may ask."""
 _SOUGHT_MAX = 65_536
@@ -222,8 +225,11 @@ class Fetcher(Component):
             return found
         silent = len(set(self._members.others()) - without)
         if silent:
+            names = [one.name for one in name_silent(self._members, without)]
+            named = join(names[:_NAMED_MAX] + ["others"] * (len(names) > _NAMED_MAX))
             raise UnreachableError(
-                f"No node that answers has a block that is needed; {silent} of the network's nodes could not be asked.",
+                f"No node that answers has a block that is needed; {silent} of the network's nodes could not be asked: "
+                f"{named}.",
                 "Try again when more nodes are running.",
             )
         raise NotFoundError(
