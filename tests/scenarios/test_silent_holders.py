@@ -29,15 +29,22 @@ pytestmark = pytest.mark.gate
 among = test_previews.among
 
 
+class Hanging(set):
+    """The ids of the nodes that answer pings, but no request for proofs or blocks, until they are `resumed`."""
+
+    def __init__(self):
+        super().__init__()
+        self.resumed = asyncio.Event()
+
+
 @pytest.fixture
 def hanging(monkeypatch):
-    """The ids of the nodes that answer pings, but no request for proofs or blocks."""
-    nodes = set()
+    nodes = Hanging()
 
     def unless_hanging(handler):
         async def handle(self, *request):
             if self._config.node in nodes:
-                await asyncio.Event().wait()
+                await nodes.resumed.wait()
             return await handler(self, *request)
 
         return handle
@@ -94,7 +101,7 @@ def test_no_check_reports_a_loss_after_a_recovery_while_the_holder_hangs(among, 
         assert (tried.outcome, tried.silent) == (Outcome.UNREACHABLE, ("ben",))
         with pytest.raises(UnreachableError, match="could not be asked: ben"):
             await net.at("ann", lambda home: home.link.fetch(bytes(32)))
-        hanging.clear()
+        hanging.resumed.set()
         assert await net.can_read("ann", "film")
         await asyncio.sleep(600)
         health = await net.at("ann", ask_health)
@@ -154,6 +161,6 @@ def test_a_removed_file_is_not_gone_while_its_holder_hangs(among, hanging):
         assert [one.state for one in await net.at("ann", find_files, "film", {"deleted": True})] == ["unknown"]
         await net.put("ann", "note", 100, copies=0)  # after which the time of the removal is not known
         assert (await net.at("ann", list_rows, limit=10)).silent == ("ben",)
-        hanging.clear()
+        hanging.resumed.set()
         listed = await net.at("ann", list_rows, limit=10)
         assert ([row.state for row in listed.rows], listed.silent) == (["whole"], ())
