@@ -200,7 +200,7 @@ async def test_a_folder_comes_back_paused_then_whole_and_its_next_backup_follows
     async with new.client() as client:
         status = await client.status()
         assert status.backups == (paused,) and "The backup of documents from laptop is paused." in status.sentence
-        with pytest.raises(RefusedError, match="lacks 7 files"):
+        with pytest.raises(RefusedError, match="is missing 7 files"):
             await client.resume_backup("documents")
         assert read_settings(new.root).keep is None
         steps = []
@@ -617,7 +617,7 @@ async def test_what_is_there_stays_and_an_older_or_emptied_file_is_no_restored_o
     async with new.client() as client:
         assert (await client.restore_backup("documents")).failed == 3
         assert (new.documents / "older").read_bytes() == b"from an old disk"
-        with pytest.raises(RefusedError, match="lacks 2 files"):
+        with pytest.raises(RefusedError, match="is missing 2 files"):
             await client.resume_backup("documents")
         await client.resume_backup("documents", anyway=True)
         with pytest.raises(RefusedError, match="already"):
