@@ -41,6 +41,7 @@ IDENTIFIERS = {"(list of files)", "this home"}
 
 _PATTERNS = {re.compile(rf"\b(?:{term})\b", re.IGNORECASE): instead for term, instead in STANDARD_TERMS.items()}
 _ANY = re.compile(rf"\b(?:{'|'.join(STANDARD_TERMS)})\b", re.IGNORECASE)
+_SQL = re.compile(r"\b(SELECT|CREATE TABLE|WHERE)\b")
 _SCRIPT_STRING = re.compile(r'^\s*//.*|"([^"\n]*)"|`([^`]*)`', re.MULTILINE)
 
 
@@ -56,12 +57,13 @@ def private_terms(texts: Iterable[str]) -> list[str]:
 
 
 def python_strings(source: str) -> Iterator[str]:
-    """Yield the string literals of a module, except for docstrings and the messages of assertions."""
+    """Yield the string literals of a module, except for docstrings, SQL and the messages of assertions."""
     pending: list[ast.AST] = [ast.parse(source)]
     while pending:
         node = pending.pop()
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
-            yield node.value
+            if not _SQL.search(node.value):
+                yield node.value
         elif not isinstance(node, ast.Assert) and not (isinstance(node, ast.Expr) and type(node.value) is ast.Constant):
             pending += ast.iter_child_nodes(node)
 

@@ -80,7 +80,7 @@ def test_slips_are_named_and_no_secret_stays_in_the_browser(ann: Site, page: Pag
 
     page.get_by_label(WORDS).fill("\n".join(f"{place}. {word.title()}" for place, word in enumerate(kit.words, 1)))
     page.get_by_label(CARD).fill("\n".join(lines))
-    expect(page.get_by_text("Connected to the network that Ann began.")).to_be_visible()
+    expect(page.get_by_text("Connected to the network that Ann founded.")).to_be_visible()
     page.get_by_label("A name for this computer").fill("desk")
     page.get_by_text("Protect it with a passphrase").click()
     page.get_by_label("Passphrase").fill("correct horse")
@@ -145,7 +145,7 @@ def test_a_partner_shows_the_card_and_it_is_read_from_the_screen(ann: Site, page
     page.get_by_role("button", name="I lost my computer").click()
     choose(page, "screen.png", "image/png", screen)
     expect(page.get_by_label(CARD)).to_have_value(text.upper(), timeout=START_MS)
-    expect(page.get_by_text("Connected to the network that Ann began.")).to_be_visible()
+    expect(page.get_by_text("Connected to the network that Ann founded.")).to_be_visible()
     choose(page, "no code.png", "image/png", page.screenshot())
     expect(page.get_by_text("No code of capsa can be read in this picture.")).to_be_visible(timeout=START_MS)
 

@@ -105,7 +105,7 @@ class Person:
     def join(self, invite):
         self.page.get_by_role("button", name="I was invited").click()
         self.answer({"The invite": invite, "Your name": "Ben"})
-        self.sees("Connected to the network that Ann began.")
+        self.sees("Connected to the network that Ann founded.")
         press(self.page, "Join")
         self.sees("Ann is here.")
         self.goes("Settings")

@@ -152,7 +152,7 @@ def test_folders_are_merged_only_on_request_and_not_at_all_if_one_file_is_in_the
     fill(home, a_1=b"1", a_2=b"2", b_2=b"other", c_3=b"3")
     with pytest.raises(RefusedError, match="folder c exists"):
         home.move("a", "c")
-    with mock.patch.object(moves, "VERSIONS_MAX", 1), pytest.raises(RefusedError, match="b/2 is stored"):
+    with mock.patch.object(moves, "VERSIONS_MAX", 1), pytest.raises(RefusedError, match="b/2 is already stored"):
         home.move("a", "b", merge=True)
     home.move("a", "c", merge=True)
     home.move("c", "b/")
