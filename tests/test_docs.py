@@ -31,16 +31,17 @@ from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 
 ROOT = Path(__file__).parents[1]
+PROTOCOL = ROOT / "docs" / "design" / "protocol.md"
+CONTROL_SOCKET = ROOT / "src" / "capsa" / "core" / "control" / "README.md"
 PAGES = [
     *(ROOT / name for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "benchmarks/README.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
+    CONTROL_SOCKET,
 ]
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
 """Options that the page on the command line explains once, for all commands."""
-MESSAGES = sorted(
-    {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES, *COMMAND_MESSAGES},
-    key=lambda message: message.code,
-)
+NODE_MESSAGES = {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES}
+MESSAGES = sorted({*NODE_MESSAGES, *COMMAND_MESSAGES}, key=lambda message: message.code)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
@@ -105,7 +106,7 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
-    text = (ROOT / "docs" / "design" / "protocol.md").read_text("utf-8")
+    text = (PROTOCOL if message in NODE_MESSAGES else CONTROL_SOCKET).read_text("utf-8")
     _, row, fields = text.partition(f"\n| {message.code} | `{message.__name__}` |")
     assert row
     told = _FIELD.findall(_without_brackets(fields.partition("|")[0]))
@@ -125,7 +126,7 @@ def _kinds(error: type[CapsaError]) -> Iterator[str]:
 
 
 def test_the_protocol_lists_every_kind_of_error() -> None:
-    text = (ROOT / "docs" / "design" / "protocol.md").read_text("utf-8")
+    text = PROTOCOL.read_text("utf-8")
     assert not [kind for kind in _kinds(CapsaError) if f"`{kind}`" not in text]
 
 
