@@ -19,6 +19,7 @@ from capsa.faces.cli.commands import SUMMARIES
 from capsa.faces.cli.demo.processes import NodeProcess, run
 from capsa.faces.cli.manual.syntax import arguments_of, common_options
 from tests.faces.cli.networks import until_alive
+from tests.stores.bucket.service import KEY, s3_service
 
 pytestmark = pytest.mark.full
 
@@ -116,6 +117,7 @@ def test_every_command_and_every_option_does_what_it_says(
             assert walk("ben", "leave", "--now", "--yes")[-1]["left"]
             assert walk("ben", "restart") == [{"restarted": True}]
             assert walk("ben", "stop") == [{"stopped": True}]
+    walk_the_targets(walk, opened)
     walk_the_manual(walk)
 
     untried = [command for command in SUMMARIES if command not in walk.given and command != "demo"]
@@ -303,6 +305,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     assert (out / "draft").read_bytes() == b"a draft"
     walk("ann", "bin", "restore", "nothing", code=3)
     walk("ann", "bin", "restore", "--at", "2020-01-01", "--holder", "Ben", code=3)
+    walk("ann", "bin", "restore", "drafts/a", "--remove-added", "--yes", code=2)
     assert walk("ann", "acknowledge", "drafts") == [{"left": 0}]
 
 
@@ -461,6 +464,27 @@ def walk_passphrases(walk: Walk, secret: str, new: str) -> None:
     [told] = walk("ann", "passphrase", "--passphrase-file", new, "--remove")
     assert told["passphrase"] is False
     walk("ann", "ls", "--no-passphrase")
+
+
+def walk_the_targets(walk, opened):
+    """Somebody alone backs up to a disk and to a bucket, and recovers from the bucket."""
+    usb, notes = walk.folder / "usb", str(Path(walk.write("notes/a", "a note")).parent)
+    usb.mkdir()
+    key = walk.write("key", "".join(f"{name.lower()} = {value}\n" for name, value in KEY.items()))
+    phrase = walk.write("words", walk("dora", "init", *opened)[0]["phrase"])
+    walk("dora", "target", "add", str(usb), "--name", "USB", "--bin-days", "7", *opened)
+    walk("dora", "target", "add", str(usb), "--no-passphrase", code=9)
+    with s3_service() as service:
+        bucket = ("s3://pool/dora", "--endpoint", service.url, "--region", "here", "--credentials", key)
+        walk("dora", "backup", notes, "--to", *bucket, *opened)
+        walk("dora", "target", "add", *bucket, *opened)
+        checked = walk("dora", "target", "sync", "--check")
+        assert [line["update"]["state"] for line in checked] == ["current", "current"]
+        walk("dora", "target", "remove", "USB", "--force")
+        assert len(walk("dora", "target", "list")) == 1
+        walk("new-dora", "recover", "--from", *bucket, "--phrase-file", phrase, "--no-passphrase")
+        walk("new-dora", "restore", "notes", "-o", str(walk.folder / "rescued"))
+    assert (walk.folder / "rescued" / "notes" / "a").read_text() == "a note"
 
 
 def walk_the_manual(walk: Walk) -> None:

@@ -18,8 +18,8 @@ EXPLANATION: Final = (
     "is needed. This command repacks the needed data of packs that are less than half in use, and moves the old packs "
     "to the bin. Backups do this automatically once a week.\n\n"
     "A cap contains the file's position in a pack, so repacking invalidates it. For that reason, only files that "
-    "'capsa backup' stored are repacked, unless you give --all. Shared, published, retained and offloaded files are "
-    "never repacked."
+    "'capsa backup' stored are repacked, unless you give --all. Shared, published and retained files are never "
+    "repacked."
 )
 EXAMPLES: Final = (
     ("capsa compact --dry-run", "show how much space would be freed"),

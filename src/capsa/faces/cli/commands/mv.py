@@ -14,7 +14,7 @@ __all__ = ["EXAMPLES", "EXPLANATION", "add_options", "main"]
 EXPLANATION: Final = (
     "No data is transferred, so moving takes almost no time. A file keeps its versions, its privacy setting and its "
     "number of copies, and the caps that you have shared stay valid. Snapshots continue to show the old path. "
-    "Retained files and published folders cannot be moved.\n\n"
+    "A published folder stays published. Retained files cannot be moved.\n\n"
     f"{TARGETS}"
 )
 EXAMPLES: Final = (
