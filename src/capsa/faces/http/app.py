@@ -126,6 +126,7 @@ def make_site(
     app.router.redirect_slashes = False
     app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts
     app.state.clock = SystemClock()
+    app.state.backed_up = None  # the first steps have no data directory yet
     return Access(app, logins, cookie, app.state.clock, hosts)
 
 
