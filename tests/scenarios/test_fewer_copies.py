@@ -7,6 +7,8 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.backup.order import BackupOrder
+from capsa.api.backup.run import back_up
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
@@ -14,7 +16,8 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.replication import ask_replication
-from tests.scenarios.test_needed_data import LAST, among  # noqa: F401 - a fixture
+from capsa.core.schedule import FolderRule
+from tests.scenarios.test_needed_data import INTERIM, LAST, among  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.gate
 
@@ -75,6 +78,28 @@ def test_whoever_lowers_the_number_takes_no_copy_away_and_stops_no_repair(among)
         assert weaker.has_enough and not weaker.can_replace(found), "the release check goes by the claim"
         await net.switch_on("dan")
         assert min(await sizes(net, "ben", "cat", "dan")) > 200_000
+
+
+@pytest.mark.full
+def test_a_lower_number_does_not_cost_a_renamed_file_its_copy_at_a_full_holder(among):  # noqa: F811
+    @among("ann ben cat", copies=2, capacity=14_000_000)
+    async def story(net):
+        await net.switch_off("cat")
+        net.circle.change("cat", capacity=100_000_000)
+        await net.switch_on("cat")
+        net.docs.mkdir()
+        (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
+        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs", movable=True), INTERIM))
+        (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
+        await net.back_up(forget=LAST)
+        old = (await net.version("thesis")).claim
+        (net.docs / "thesis").rename(net.docs / "final")
+        await net.back_up(forget=LAST)
+        new = (await net.version("final")).claim
+        await net.at("ann", set_copies, 1)
+        await net.back_up(forget=LAST)
+        found = await net.at("ann", lambda home: ask_replication(home.link, [old, new]))
+        assert (found[old].claimed, found[old].remote, found[new].remote) == (True, 2, 1)
 
 
 def test_a_lowered_goal_that_is_missed_is_still_reported(among):  # noqa: F811

@@ -96,7 +96,8 @@ class ReleaseGate:
 
     async def _find_weakest(self) -> dict[object, tuple[str, ClaimId]]:
         needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId]]()
-        if (await glance_at_summary(needed.link)).is_all_replicated:
+        # The summary goes by a lowered goal, but releases go by the numbers that the claims name.
+        if not needed.contents.owner.lowered and (await glance_at_summary(needed.link)).is_all_replicated:
             return {}
         async for need, copies in _find_short(needed.link, (need async for one, need in needed.versions() if one.size)):
             if version := need.version:
