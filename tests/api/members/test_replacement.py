@@ -68,6 +68,19 @@ async def test_a_lost_computer_is_listed_revoked_and_replaced_once(tmp_path):
         assert {one.node: (one.state, one.successor) for one in seen_by_bob}[lost.node] == ("revoked", id_of(new))
 
 
+async def test_revoking_a_replaced_computer_that_has_its_owners_name_says_how_to_change_the_secret(tmp_path):
+    async with household(tmp_path) as house:
+        lost = id_of(await house.connect("ann"))
+        await house.lose("ann")
+        new = await house.recover("new")
+        await replace_computer(new, "ann")
+        with pytest.raises(RefusedError, match=rf"ann \({lost[:12]}\) is revoked already") as refused:
+            await revoke(new, "Ann", stolen=True)
+        assert "'capsa rotate'" in refused.value.hint
+        with pytest.raises(RefusedError, match="cannot revoke yourself"):
+            await revoke(new, format_id(new.home.owner))
+
+
 @pytest.mark.full
 async def test_a_computer_that_answers_stays_and_the_home_is_recovered_all_the_same(tmp_path):
     async with household(tmp_path) as house:

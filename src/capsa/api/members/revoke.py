@@ -25,6 +25,7 @@ from capsa.core.members.revocation import RevocationPlan, check_revoker, plan_re
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change
 from capsa.core.members.statements import CHAIN_NAME
+from capsa.core.text.quantities import join
 from capsa.errors import CapsaError, RefusedError, UsageError
 
 _AFTERWARDS_SECONDS: Final = 10.0
@@ -121,7 +122,10 @@ async def revoke(
         return True
 
     meant = await _find_chains(connection, roster, name) or find_subjects(name, entries, peers)
-    allowed = [subject for subject in meant if may(subject)] or meant[:1]
+    allowed = [subject for subject in meant if may(subject)]
+    if not allowed:
+        _check_not_revoked(name, [entry for entry in entries if entry.owner == me and me in meant], peers)
+        allowed = meant[:1]
     if len(allowed) > 1:
         raise _ambiguous(name, allowed, entries, peers)
     plan = plan_revocation(
@@ -162,6 +166,17 @@ async def revoke(
     if not stolen:
         return replace(found, told=told)
     return replace(found, told=told, secret=secret, loss=await _look(connection, plan, _AFTERWARDS_SECONDS))
+
+
+def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> None:
+    """Raise `RefusedError` if the owner's name is also that of a revoked computer, which is what the word means."""
+    devices = (device_of(device, peers, 0.0) for entry in own for device in entry.devices if device.revoked)
+    if named := [one for one in devices if one.name.casefold() == word.strip().casefold()]:
+        ids = join([one.node[:ID_SHOWN] for one in named])
+        raise RefusedError(
+            f"Your computer {named[0].name} ({ids}) is revoked already.",
+            "If it was stolen, run 'capsa rotate' to change the network's secret.",
+        )
 
 
 async def _look(connection: HomeConnection, plan: RevocationPlan, seconds: float | None = None) -> Loss | None:
