@@ -259,6 +259,7 @@ class Backup(Struct, frozen=True):
     Its `state` is `here`, `elsewhere`, `paused` if this computer replaces that one, or `stopped` if that one is only
     revoked. `files` and `size` (bytes) are those of the `last` backup. `target` is the folder's place on this computer,
     and `refusal` says why that must be named. `problem` says that the backup failed elsewhere, or is overdue.
+    `warning` says that the newest backup of a paused folder follows a mass change that was not acknowledged.
     """
 
     key: str
@@ -274,6 +275,7 @@ class Backup(Struct, frozen=True):
     refusal: str
     problem: str
     sentence: str
+    warning: str = ""
 
 
 class Backups(Struct, frozen=True):

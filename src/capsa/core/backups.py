@@ -5,6 +5,7 @@ A record is input from outside: a thief of the owner's keys may have written it.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from shlex import quote
 from typing import Annotated, Final, TypeAlias
 
@@ -169,11 +170,13 @@ def describe_backup(
     successor: str = "",
     is_unscheduled: bool = False,
     place: str = "",
+    warning: str = "",
 ) -> str:
     """Say how a folder is or was backed up, and what to do; `state` as in `capsa.api.Backup`.
 
     Without a record, schedule and path are not `known`. `successor` names another computer that replaced that one.
-    `place` is the argument of `--folder`, if the command that resumes the backup needs one.
+    `place` is the argument of `--folder`, if the command that resumes the backup needs one. A `warning` from
+    `describe_pinned` comes before that command.
     """
     source = "the output of a command" if folder.is_output else folder.folder
     how = f"backed up {describe_schedule(folder)} from {source}" if known else "in snapshots made"
@@ -185,11 +188,32 @@ def describe_backup(
     elif state == "paused":
         command = f"capsa resume {quote(folder.key)} --restore{place and f' --folder {place}'}"
         then = f"restore it{'' if is_unscheduled else ', then resume'}: {command}"
+        then = f"{warning} If the change was intended, {then}" if warning else then
     else:
         then = (
             f"it is paused on {successor}" if successor else f"to continue: capsa recover --replaces {quote(computer)}"
         )
-    return f"{folder.key} {'was' if known or is_unscheduled else 'is'} {how} on {computer}; {then}"
+    verb = "was" if known or is_unscheduled else "is"
+    return f"{folder.key} {verb} {how} on {computer}{'.' if warning else ';'} {then}"
+
+
+def describe_pinned(key: str, pinned: Sequence[tuple[str, str]], target: str, place: str = "") -> str:
+    """Warn that a paused folder's newest backup follows a mass change, and say how to restore the state before it.
+
+    `pinned` has the id and the date of each pinned snapshot, the newest first; without any, there is no warning.
+    `target` is the folder's path on this computer, unless a `place` as in `describe_backup` has to be named.
+    """
+    if not pinned:
+        return ""
+    (snapshot, date), name = pinned[0], quote(key)
+    restore = f"capsa restore {name} --at {snapshot} --into {place or quote(target)}"
+    resume = f"capsa resume {name} --anyway{place and f' --folder {place}'}"
+    earlier = f" Earlier snapshots are pinned, too: 'capsa snapshots {name}' lists them." if pinned[1:] else ""
+    return (
+        f"Many files were removed or changed after the pinned snapshot of {date} ({snapshot}), so the newest backup "
+        f"may be damaged, for example by ransomware.{earlier} To restore the pinned snapshot, run: {restore} "
+        f"(check the files, then run: {resume})."
+    )
 
 
 def describe_problem(folder: FolderRecord, written: int, computer: str, now: float) -> str:

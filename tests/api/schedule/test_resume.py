@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
+import shlex
 import shutil
 import stat
+import subprocess
+import sys
 import time
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -227,6 +231,39 @@ async def test_a_folder_comes_back_paused_then_whole_and_its_next_backup_follows
     async with new.client() as client:
         assert "draft" not in await keys(client)
         assert [len(await client.history(f"documents/{name}")) for name in ("film", "letter")] == [1, 2]
+
+
+@pytest.mark.parametrize("is_acknowledged", [False, True])
+async def test_a_backup_after_a_mass_change_is_offered_with_the_commands_for_the_pinned_snapshot(
+    house, is_acknowledged
+):
+    laptop = await house.first()
+    laptop.write(**{f"letter{number}": b"Dear Ben" for number in range(25)})
+    await laptop.night()
+    intact = tree(laptop.documents)
+    laptop.write(**{f"letter{number}": b"encrypted" for number in range(25)}, ransom=b"Pay")
+    await laptop.night()
+    if is_acknowledged:
+        async with laptop.client() as client:
+            await client.acknowledge("documents")
+
+    new = await house.next("new", "laptop")
+    [paused] = new.recovered.backups.folders
+    assert paused.sentence.endswith("capsa resume documents --restore")
+    assert ("pinned" in paused.sentence) is not is_acknowledged
+    if is_acknowledged:
+        return
+    async with new.client() as client:
+        with pytest.raises(RefusedError, match="is missing") as refused:
+            await client.resume_backup("documents")
+        assert paused.warning in refused.value.hint
+        assert paused.warning in (await client.restore_backup("documents", new.user / "newest")).notes
+    commands = re.search(r"run: capsa (restore .*) \(check the files, then run: capsa (resume .*)\)", paused.sentence)
+    for command in commands.groups():
+        words = [sys.executable, "-m", "capsa", "--home", str(new.root), *shlex.split(command)]
+        await asyncio.to_thread(subprocess.run, words, check=True, stdin=subprocess.DEVNULL)
+    assert tree(new.documents) == intact
+    assert [rule.key for rule in read_settings(new.root).keep] == ["documents"]
 
 
 @pytest.mark.parametrize("watch", ["", "watch = true"])

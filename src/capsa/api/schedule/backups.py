@@ -44,6 +44,7 @@ from capsa.core.backups import (
     FolderRecord,
     SettingsRecord,
     describe_backup,
+    describe_pinned,
     describe_problem,
     describe_schedule,
     is_outdated,
@@ -53,7 +54,9 @@ from capsa.core.files.names import is_sound, last_part
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
 from capsa.core.schedule import FOLDERS_MAX
+from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.runs import PINNED, RunRecord
+from capsa.core.snapshots.selector import ID_SHOWN
 
 RESUME_LOCK: Final = "resume.lock"
 """Held while a folder is in `capsa.toml` and still counts as paused."""
@@ -179,6 +182,9 @@ class _Computers(Struct, frozen=True):
             next_name = self.name_of(successor) if successor in living else ""
             refusal = _refusal(folder.key, target, self.home.root) if state == "paused" else ""
             other_place = _suggest_place(folder.key, self.home.root) if refusal or not (known or _place_of(run)) else ""
+            pinned = [(one.id[:ID_SHOWN], show_moment(one.created)) for one in made if one.name == PINNED]
+            can_restore = state == "paused" and not folder.is_output
+            warning = describe_pinned(folder.key, pinned, str(target), other_place) if can_restore else ""
             shown = Backup(
                 key=folder.key,
                 computer=computer,
@@ -200,7 +206,9 @@ class _Computers(Struct, frozen=True):
                     successor=next_name,
                     is_unscheduled=bool(run),
                     place=other_place,
+                    warning=warning,
                 ),
+                warning=warning,
             )
             yield FoundBackup(shown, folder, record, made, is_unscheduled=bool(run))
 

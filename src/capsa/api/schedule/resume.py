@@ -40,7 +40,7 @@ from capsa.api.restore.choice import (
 )
 from capsa.api.restore.tally import UNREADABLE
 from capsa.api.restore.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
-from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
+from capsa.api.results import Backup, FailedFile, Restoration, Resumption, moment_if
 from capsa.api.schedule.backups import (
     RESUME_LOCK,
     FoundBackup,
@@ -179,7 +179,7 @@ async def _plan_restore(
     files = size = 0
     async for version in selected(contents, Selection(key)):
         files, size = files + (not version.is_folder_metadata), size + version.size
-    notes = list(_choice_notes(backup, whole))
+    notes = [*filter(None, [backup.shown.warning]), *_choice_notes(backup, whole)]
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     passed = [
@@ -217,7 +217,7 @@ async def resume_backup(
             awaited = [Gap(device, backup.shown.computer, revoked=True)]  # readers skip its newest list without a word
         if awaited:
             raise incomplete(awaited, f"{key} is not resumed")
-        await _check_restored(connection, whole.contents, key, place, () if snapshot else later.lost)
+        await _check_restored(connection, whole.contents, backup.shown, place, () if snapshot else later.lost)
     # The lines of an exclude file are stored with each snapshot, and a thief may have named a file with secrets.
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
     files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
@@ -389,10 +389,10 @@ async def _drop_lost(connection: HomeConnection, later: Later) -> list[str]:
 
 
 async def _check_restored(
-    connection: HomeConnection, contents: Contents, key: str, place: Path, lost: Collection[str]
+    connection: HomeConnection, contents: Contents, backup: Backup, place: Path, lost: Collection[str]
 ) -> None:
     """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
-    real, count, first = without_links(place), 0, ""
+    key, real, count, first = backup.key, without_links(place), 0, ""
 
     order = Order(Selection(key), real.parent, False, lambda _: None, name=real.name)
 
@@ -405,10 +405,11 @@ async def _check_restored(
     if not count and any(one.path == real for one in read_unfinished(connection.home.root)):
         count, first = 1, key  # the folders do not have their permissions yet
     if count:
-        raise RefusedError(
-            f"{place} is missing {count_of(count, 'file')} of its backup, such as {first}.",
-            f"Restore them with 'capsa resume {quote(key)} --restore', or add --anyway if that is intended.",
-        )
+        command = f"'capsa resume {quote(key)} --restore'"
+        hint = f"Restore them with {command}, or add --anyway if that is intended."
+        if backup.warning:
+            hint = f"{backup.warning} If the change was intended, restore the missing files with {command}."
+        raise RefusedError(f"{place} is missing {count_of(count, 'file')} of its backup, such as {first}.", hint)
 
 
 def _lacks(order: Order, version: VersionEntry) -> bool:

@@ -97,7 +97,8 @@ export async function show(_place, main) {
     const lines = [
       h("p", {}, h("strong", {}, folder.key), " → ", h("span", { class: "mono" }, job?.progress?.folder || folder.target)),
       h("p", { class: "quiet" }, `${count(folder.files, "file")}, ${size(folder.size)}`, folder.last && `, as on ${dayAndTime(folder.last)}`),
-      (job?.notes ?? []).map((note) => h("p", { class: "note" }, note)),
+      folder.warning ? [h("p", { class: "bad", role: "alert" }, folder.warning)] : [],
+      (job?.notes ?? []).filter((note) => note !== folder.warning).map((note) => h("p", { class: "note" }, note)),
     ].flat();
     if (job?.waiting_for.length) return h("li", {}, lines, waitLines(job));
     if (isActive(job)) {
