@@ -80,7 +80,11 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
             f"recover --replaces {_short(old)}'.",
         )
     if heard.others and not heard.answered:
-        raise UnreachableError("No member answers, so nothing was replaced.", "Try again when one is online.")
+        raise UnreachableError(
+            "No member answers, so nothing was replaced.",
+            "Try again when one is online. If you recovered from a disk or a bucket, you can already restore your "
+            "files with 'capsa restore FOLDER -o DIR'.",
+        )
     revocation = await revoke(connection, format_id(old), now=True)  # it is silent: nothing can be fetched first
     roster = await _newest_roster(connection)
     if roster.successor_of(old) == old:
