@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncIterator, Collection, Mapping
+from contextlib import suppress
 from pathlib import Path
 from shlex import quote
 
@@ -80,10 +81,9 @@ async def write_to_disk(
     views = await (await connection.contents()).look_up_all(filter(folders.backup_of, restored))
     versions = {key: view.current for key, view in views.items() if view.current}
     for key in await connection.workers.run(Lane.DISK, folders.find_lacking, asked, versions):
-        top, path = folders.paths[folders.backup_of(key) or ""], Path(folders.path_of(key) or "")
+        backup, path = folders.backup_of(key) or "", Path(folders.path_of(key) or "")
         try:
-            if status_of(top) is None:
-                raise NotFoundError(f"The folder {top} is not there; its disk may not be mounted.")
+            await _check_mounted(connection, backup, folders.paths[backup], versions)
             if (done := await restore_folder(connection, str(path), None, {"at": "now"})).failed:
                 raise RefusedError(f"A different file is at {path}, and was kept." if done.different else done.failure)
         except CapsaError as error:
@@ -91,3 +91,19 @@ async def write_to_disk(
             yield FailedFile(key, RefusedError(f"It is back in capsa, but not on the disk. {error.message}", hint))
         else:
             yield path
+
+
+async def _check_mounted(connection: HomeConnection, backup: str, folder: Path, restored: Collection[str]) -> None:
+    """Raise if a backup's folder is absent, or is empty although the backup has files besides the `restored` ones."""
+    if status_of(folder) is None:
+        raise NotFoundError(f"The folder {folder} is not there; its disk may not be mounted.")
+    if await connection.workers.run(Lane.DISK, _is_empty, folder):
+        async for view in (await connection.contents()).scan(backup + SEPARATOR):
+            if view.key not in restored:
+                raise NotFoundError(f"The folder {folder} is empty; its disk may not be mounted.")
+
+
+def _is_empty(folder: Path) -> bool:
+    with suppress(OSError), os.scandir(folder) as entries:  # the restore reports why it cannot be read
+        return next(entries, None) is None
+    return False

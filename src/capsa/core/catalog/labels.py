@@ -61,7 +61,7 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     """The labels of a version. Grows; the tag stands where attributes have their mode.
 
     `md5` is that of its bytes or, if it came in `parts`, that of their MD5s; `sizes` are runs of equal parts, each a
-    size and a count, and `upload` begins the id under which they came. `headers` are names and values, as they are to
+    size and a count, and `upload` is the end of their upload's id. `headers` are names and values, as they are to
     be given back. A `replaceable` version was stored without versioning: the next such one takes its place. `renewal`
     is a claim that retains it for longer, and the id that it had before. `rules` are those of a top-level folder.
     Only a version that came by WebDAV has a `filing`.

@@ -45,3 +45,17 @@ def test_a_different_file_stays_and_the_command_says_how_to_get_the_restored_one
     assert "capsa get -r docs/a -o DIR" in str(deleted("bin", "restore", "docs/a", code=1))
     deleted("get", "-r", "docs/a", "-o", "out")
     assert [(deleted.docs / "a").read_text(), (deleted.folder / "out" / "a").read_text()] == ["another", "a"]
+
+
+def test_nothing_is_written_into_an_empty_mount_point(deleted):
+    deleted.docs.rename(deleted.folder / "unplugged")
+    deleted.docs.mkdir()
+    assert "may not be mounted" in str(deleted("bin", "restore", "docs/a", code=1))
+    assert not list(deleted.docs.iterdir())
+
+
+def test_a_folder_that_was_emptied_on_purpose_gets_its_file_back(deleted):
+    (deleted.docs / "b").unlink()
+    deleted.backup("--acknowledge")
+    deleted("bin", "restore", "docs/a")
+    assert (deleted.docs / "a").read_text() == "a"

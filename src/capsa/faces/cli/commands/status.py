@@ -104,7 +104,10 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("distrusts", _nodes(status.distrusted)),
         ("no space", _nodes(status.refusing, ": no more space there for your files")),
         ("slowed", _slowed(status.slowed)),
-        ("waits for", _nodes(status.waits_for, " to connect with a current capsa; until then no newer formats are used")),
+        (
+            "waits for",
+            _nodes(status.waits_for, " to connect with a current capsa; until then, older formats are used"),
+        ),
     )
     lines = textwrap.wrap(safe_line(f"{status.health}: {status.sentence}"), width, subsequent_indent="  ")
     for name, fact in facts:  # an empty one gives no line
