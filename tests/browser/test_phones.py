@@ -33,7 +33,7 @@ def test_a_phone_stores_its_photos(tmp_path: Path, playwright: Playwright) -> No
                 small.get_by_label("A photo").set_input_files(
                     {"name": "sea.jpg", "mimeType": "image/jpeg", "buffer": b"sea"}
                 )
-                expect(small.get_by_text("sea.jpg lies on")).to_be_visible()
+                expect(small.get_by_text("sea.jpg is stored on")).to_be_visible()
                 browser = small.context.browser
                 assert browser is not None
                 other = browser.new_page(ignore_https_errors=True)

@@ -25,7 +25,7 @@ BUGS = {
         "test_needed_data.py::test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies",
     ),
     "a damaged local copy counts": (
-        Edit("node/copies/damage.py", "claims, statuses, damaged)", "claims, statuses)"),
+        Edit("node/copies/damage.py", "claims, statuses, damaged, ", "claims, statuses, {}, "),
         "test_needed_data.py::test_the_next_backup_stores_a_lost_pack_again_and_repairs_earlier_snapshots[yes-none-True]",
     ),
     "an unexplained claim goes in the first pass": (

@@ -387,8 +387,10 @@ def test_the_state_before_a_damaged_one_is_used(tell, rot):
         await remove_old(ann)
         await ann.put("new")
         ann.pass_days(1)
+        earlier = names_in(ann.usb, "states")
         await ann.update()
-        damage(ann.usb, names_in(ann.usb, "states")[-1], rot)
+        for name in set(names_in(ann.usb, "states")).difference(earlier):  # freeing space writes the state again
+            damage(ann.usb, name, rot)
         assert await ann.recovered() == before
         await ann.update()
         await ann.check()

@@ -228,7 +228,7 @@ def test_what_a_second_disk_lacks_is_looked_for_on_the_first_and_never_to_be_for
         assert "has everything" not in ann.text("verify")
     (words := tmp_path / "words").write_text(ann.phrase)
     ann.home, options = tmp_path / "new", ["--phrase-file", str(words), "--no-passphrase"]
-    assert ann("recover", "--from", str(second), *options, "--replaces", "Ann")[0] == 0
+    assert ann("recover", "--from", str(second), *options, "--replaces", "Ann")[0] == 5
     assert not any(one["damaged"] for one in ann("snapshots")[1])
     for command in ("verify", "status", "snapshots"):
         said = ann.text(command)

@@ -293,7 +293,9 @@ def test_without_fuse_one_sentence_says_what_to_install(home, tmp_path, error, h
     assert not (tmp_path / "m").exists()
 
 
-@pytest.mark.parametrize(("folder", "reason"), [("", "empty folder"), ("ann/m", "home"), ("no/m", "No such file")])
+@pytest.mark.parametrize(
+    ("folder", "reason"), [("", "empty folder"), ("ann/m", "data directory"), ("no/m", "No such file")]
+)
 def test_a_folder_that_will_not_do_is_refused(home, tmp_path, folder, reason):
     with mock.patch("capsa.faces.cli.commands.mount.load_fuse"):
         refused = run(home, "mount", str(tmp_path / folder))

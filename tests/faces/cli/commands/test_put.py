@@ -220,7 +220,7 @@ def test_without_r_each_file_is_told_of(capsa: Capsa, photos: Path) -> None:
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize(("words", "later"), [([], "'capsa up' makes"), (["--no-wait"], "'capsa up' makes")])
+@pytest.mark.parametrize(("words", "later"), [([], "add a destination"), (["--no-wait"], "add a destination")])
 def test_missing_copies_are_exit_code_4_and_told_once(capsa: Capsa, photos: Path, words: list[str], later: str) -> None:
     code, lines = capsa.text("put", "-r", "photos", "--copies", "2", *words)
     assert code == 4
@@ -370,9 +370,9 @@ def test_the_output_of_a_command_is_stored_if_it_ends_well(capsa: Capsa, photos:
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
-        (("sh", "-c", "echo half; exit 3"), 1, "exit code 3"),
+        (("sh", "-c", "echo half; exit 3"), 1, "status 3"),
         (("sh", "-c", "head -c 3000000 /dev/zero; kill -9 $$"), 1, "signal 9"),
-        (("false",), 1, "exit code 1"),
+        (("false",), 1, "status 1"),
         (("no-such-program",), 3, "no-such-program"),
     ],
 )

@@ -114,8 +114,8 @@ def test_a_status_names_whose_capsa_is_too_old() -> None:
     lines = lines_of(replace(FINE, outdated=older), CARED, LOCKED, 200)
     assert lines[:-1] == lines_of(FINE, CARED, LOCKED, 200)
     assert lines[-1] == (
-        "  waits for  Ben (aaaqeayeauda), 東京\\x0aCleo (aaaqeayeauda), - (aaaqeayeauda) and 2 more to run a current"
-        " capsa; until then no newer formats are used"
+        "  waits for  Ben (aaaqeayeauda), 東京\\x0aCleo (aaaqeayeauda), - (aaaqeayeauda) and 2 more to connect with"
+        " a current capsa; until then, older formats are used"
     )
 
 

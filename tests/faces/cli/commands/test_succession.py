@@ -14,7 +14,7 @@ from tests.faces.cli.networks import Network, running_network, until
 def test_only_who_leads_names_and_only_who_was_named_takes_over(network: Network) -> None:
     ben = network.home("ben")
     refused = run(ben, "succession", "Cleo")
-    assert refused.code == 7 and "Only Ann" in refused.stderr
+    assert refused.code == 7 and "Only the network's leader, Ann," in refused.stderr
     refused = run(ben, "succession", "--take-over", "--yes")
     assert refused.code == 7 and "named nobody" in refused.stderr
     assert run(network.ann, "succession", "Nobody").code == 3
