@@ -55,6 +55,6 @@ def test_the_sentence_follows_uploads_backups_and_the_partner(site, partner, ope
 
     partner.close()
     expect(health).to_contain_text("Ben's computer has been off since", timeout=60_000)
-    site.file("PUT", "late.txt", b"late")
+    site.file("PUT", "late.txt", b"late", "?wait=false")
     expect(health).to_contain_text("One new file waits for it.", timeout=60_000)
     expect(health).to_have_attribute("data-safety", "working")
