@@ -40,6 +40,7 @@ def test_an_upload_goes_on_after_a_reload(site: Site, open_page: OpenPage, tmp_p
     film = tmp_path / "film.bin"
     film.write_bytes(bytes(range(256)) * (100 * 1024 * 4))
     page = open_page()
+    expect(page.get_by_role("button", name="Add files")).to_be_visible()  # before that, a drop has no folder
     page.context.set_offline(True)
     drop(page, film)
     expect(page.get_by_text("Waiting for the node on this computer.")).to_be_visible()
