@@ -16,7 +16,7 @@ def test_only_who_leads_names_and_only_who_was_named_takes_over(network: Network
     refused = run(ben, "succession", "Cleo")
     assert refused.code == 7 and "Only the network's leader, Ann," in refused.stderr
     refused = run(ben, "succession", "--take-over", "--yes")
-    assert refused.code == 7 and "named nobody" in refused.stderr
+    assert refused.code == 7 and "allowed nobody to take over" in refused.stderr
     assert run(network.ann, "succession", "Nobody").code == 3
     assert run(network.ann, "succession", "Ben", "--withdraw").code == 2
     assert run_well(network.ann, "succession").last["follower"] is None
