@@ -20,7 +20,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import FailedFile
-from capsa.api.snapshots.file_warnings import find_unacknowledged, note_file_warnings
+from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.targets.listing import ask_targets
@@ -86,8 +86,6 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
     done.unmatched, done.warnings = tuple(sources.exclusions.idle), (*done.warnings, *sources.exclusions.warnings)
     if sources.unfinished:
         done.warnings += (f"A restore of {rule.key} is not finished, so its missing files stay in the backup.",)
-    if done.not_backed_up:
-        done.unacknowledged = len(find_unacknowledged(connection.home.root, rule.key, done.not_backed_up))
     if not order.dry_run:
         root, findings = connection.home.root, sources.findings
         has_history = any(one.key == rule.key for one in settings_or_defaults(root).scheduled)  # which has its failures

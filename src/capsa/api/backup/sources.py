@@ -12,6 +12,7 @@ from capsa.api.backup.settled import check_folder
 from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import local
+from capsa.api.snapshots.file_warnings import read_acknowledged_placeholders
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.files.blocks import unless_unreadable
@@ -34,6 +35,7 @@ def sources_of(root: Path, rule: FolderRule, *, had: int = 0, may_be_empty: bool
     sources = make_sources(
         [rule.folder], rule.key, homes=[root], exclude=rule.exclude, one_file_system=rule.one_file_system, snapshot=True
     )
+    sources.placeholders.acknowledged = read_acknowledged_placeholders(root, rule.key)
     files, exclusions = [str(local(path)) for path in rule.exclude_file], sources.exclusions
     exclusions.listed = read_exclude_files(files, rule.folder, exclusions.warn)
     tags = rule.exclude_if_present if rule.caches else (CACHE_TAG, *rule.exclude_if_present)

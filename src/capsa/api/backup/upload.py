@@ -57,6 +57,7 @@ async def store_changes(
         order.report(result)
     placeholders = changes.findings.placeholders
     summary.placeholders, summary.not_backed_up = len(placeholders.found), tuple(sorted(placeholders.not_backed_up))
+    summary.unacknowledged = len(placeholders.not_backed_up - placeholders.acknowledged)
     summary.changing = tuple(sorted(changes.findings.changing))
     summary.busy, summary.failure = len(summary.changing), errors[0].message if errors else ""
     if errors and (isinstance(errors[0], NoSpaceError) or (order.policy.defers_errors and not summary.files)):

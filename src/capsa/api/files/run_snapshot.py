@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from operator import attrgetter
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -16,7 +17,7 @@ from capsa.api.home.places import absolute, portable
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
-from capsa.client.files.disk_paths import status_of
+from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.listings.patch import current_of
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.scan.exclusions import rooted
@@ -26,6 +27,7 @@ from capsa.client.scan.walk import Placeholder, Skipped, shown, walk
 from capsa.client.snapshots.checkpoints import read_checkpoint, write_checkpoint
 from capsa.client.snapshots.maker import Difference
 from capsa.client.snapshots.series import count_changes, newest_first
+from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange, KeyRanges
 from capsa.core.catalog.view import KeyView
@@ -233,12 +235,19 @@ class RunSnapshot:
         if version.key in sources.unfinished and version.kind is Kind.FOLDER:
             return True
         may_be_renamed = version.kind is Kind.FILE and (version.size, version.mtime_ns) in sources.unstored
-        may_be_renamed = (may_be_renamed and bool(findings.failed)) or findings.placeholders.may_be_renamed(version)
+        may_be_renamed = (may_be_renamed and bool(findings.failed)) or self._may_be_in_cloud(version)
         if is_carried := version.key in sources.unfinished or may_be_renamed:
             findings.passed.add(version.key)
         elif self.before and self.before.run:
             self._lacks_later |= version.lamport > self.before.run.lamport
         return is_carried
+
+    def _may_be_in_cloud(self, version: VersionEntry) -> bool:
+        """Whether a version may have become a placeholder. A file that is still on the disk was excluded instead."""
+        if not self._findings.placeholders.may_be_renamed(version):
+            return False
+        within = full_key(version).removeprefix(self.key + SEPARATOR)
+        return status_of(Path(self._path, name_of(within)), follow=False) is None
 
     def is_needed_at_once(self, tally: Tally) -> bool:
         """Whether the snapshot before, with the files that were stored since, would restore the folder wrongly.

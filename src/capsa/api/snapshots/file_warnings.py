@@ -107,9 +107,9 @@ def describe_cloud_only(root: Path, key: str) -> str:
     return _describe(files, _IN_CLOUD) if (files := note.in_cloud - note.acknowledged_in_cloud) else ""
 
 
-def find_unacknowledged(root: Path, key: str, in_cloud: Iterable[str]) -> frozenset[str]:
-    """Return those of a backup's cloud-only files that the owner has not accepted."""
-    return frozenset(in_cloud) - _read(root, key, elsewhere=False).acknowledged_in_cloud
+def read_acknowledged_placeholders(root: Path, key: str) -> frozenset[str]:
+    """Return the cloud-only files of a backup that the owner has accepted."""
+    return _read(root, key, elsewhere=False).acknowledged_in_cloud
 
 
 def _with_cloud_only(note: _Note, keys: Iterable[str]) -> _Note:

@@ -23,6 +23,8 @@ class Placeholders:
     """The placeholders of one put. A snapshot shows the last stored versions of them all."""
 
     def __init__(self) -> None:
+        self.acknowledged: frozenset[str] = frozenset()
+        """The keys of those of which the owner has accepted that they are not backed up."""
         self.clear()
 
     def clear(self) -> None:
@@ -31,6 +33,7 @@ class Placeholders:
         """By their keys, which are shortened as in the catalog."""
         self.not_backed_up: set[str] = set()
         """The keys of those whose present content is not stored, or may not be. `compare` finds them."""
+        self._has_unacknowledged = False
         self._looks: set[tuple[int | None, int]] = set()
         self._folder_names: set[str] = set()
         self._folder_times: set[int] = set()
@@ -47,6 +50,7 @@ class Placeholders:
             for view in (one for one in views if self.found[one.key].is_folder and not _folders_in(one)):
                 self._folder_names.add(last_part(view.key))
                 self._folder_times.add(self.found[view.key].mtime_ns // _SECOND_NS)
+        self._has_unacknowledged = not self.not_backed_up <= self.acknowledged
         files = (one for key, one in self.found.items() if key in self.not_backed_up and not one.is_folder)
         self._looks = {(one.size, one.mtime_ns // _SECOND_NS) for one in files}
 
@@ -64,8 +68,11 @@ class Placeholders:
     def may_be_renamed(self, version: VersionEntry) -> bool:
         """Whether a placeholder that is not backed up may be the new name of a file, or of a folder around it.
 
-        A file is recognised by its size and its time.
+        A file that was also edited in the cloud cannot be recognised, so any file may be meant until the owner has
+        acknowledged the placeholders. After that, a file is recognised by its size and its time.
         """
+        if self._has_unacknowledged:
+            return True
         if self._renamed_folders and is_within(version, self._renamed_folders):
             return True
         if not self._looks or version.kind is not Kind.FILE:

@@ -195,10 +195,58 @@ def test_a_renamed_placeholder_keeps_its_content_under_the_old_name(ann, cloud):
     cloud.evict("sub/c")
     os.utime(ann.docs / "sub/c", (rounded_up := int((ann.docs / "sub/c").stat().st_mtime) + 1, rounded_up))
     (ann.docs / "sub").rename(ann.docs / "moved")
+    ann.backup("--keep-last", "1", code=1)
+    ann("acknowledge", "docs")
     for _ in range(2):
-        assert ann.backup("--keep-last", "1", code=1)["not_backed_up"] == ["docs/moved/c"]
+        assert ann.backup("--keep-last", "1")["not_backed_up"] == ["docs/moved/c"]
     assert restored(ann, code=1) == ALL
     assert "docs/sub/c" in ann.keys("docs")
+
+
+def edit_and_rename(ann, cloud):
+    (ann.docs / "a").unlink()
+    write(ann.docs, {"final": "edited in the cloud"})
+    cloud.evict("final")
+
+
+def move_into_unlisted_folder(ann, cloud):
+    (ann.docs / "a").rename(ann.docs / "sub/a")
+    cloud.evict("sub")
+
+
+@pytest.mark.parametrize("change", [edit_and_rename, move_into_unlisted_folder])
+def test_no_file_counts_as_deleted_until_placeholders_are_acknowledged(ann, cloud, change):
+    ann.backup()
+    change(ann, cloud)
+    for _ in range(3):
+        assert ann.backup("--keep-last", "1", code=1)["gone"] == 0
+    assert "deleted files stay in the backup" in ann.text("backup", "docs", code=1)
+    ann("bin", "empty", "--yes")
+    assert restored(ann, code=1) == ALL
+    assert "docs/a" in ann.keys("docs")
+    ann("acknowledge", "docs")
+    assert ann.backup()["gone"] == 1
+    assert restored(ann, code=1) == {"b": "b", "sub/c": "c"}
+    assert "docs/a" not in ann.keys("docs")
+
+
+def test_files_and_folders_replace_each_other_beside_an_unacknowledged_placeholder(ann, cloud):
+    ann.backup()
+    (ann.docs / "a").unlink()
+    shutil.rmtree(ann.docs / "sub")
+    write(ann.docs, {"a/d": "d", "sub": "a file now", "new": "new"})
+    cloud.evict("new")
+    for _ in range(2):
+        ann.backup(code=1)
+        assert restored(ann, code=1) == {"a/d": "d", "b": "b", "sub": "a file now"}
+
+
+def test_a_file_that_is_excluded_leaves_the_snapshots_beside_an_unacknowledged_placeholder(ann, cloud):
+    ann.backup()
+    write(ann.docs, {"new": "new"})
+    cloud.evict("new")
+    ann.backup("--exclude", "b", code=1)
+    assert restored(ann, code=1) == {"a": "a", "sub/c": "c"}
 
 
 @pytest.mark.parametrize("new_name", ["moved", "other/sub"])
@@ -212,8 +260,10 @@ def test_a_renamed_folder_that_is_not_listed_keeps_its_content_under_the_old_nam
     if new_name != "moved":  # then only its name is as before
         os.utime(ann.docs / new_name, (2e9, 2e9))
     cloud.evict(new_name)
+    ann.backup("--keep-last", "1", code=1)
+    ann("acknowledge", "docs")
     for _ in range(3):
-        done = ann.backup("--keep-last", "1", *["--reread"] * (not has_cache), code=1)
+        done = ann.backup("--keep-last", "1", *["--reread"] * (not has_cache))
         assert done["not_backed_up"] == [f"docs/{new_name}"]
     assert restored(ann, code=1) == ALL | {"other/e": "e"}
     assert "docs/sub/c" in ann.keys("docs")

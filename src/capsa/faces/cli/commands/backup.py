@@ -349,6 +349,11 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
     if kept := done.placeholders - len(done.not_backed_up):
         notes.append(f"{count_of(kept, 'file is', 'files are')} only in the cloud now; the stored content is kept.")
     notes += [f"{DOWNLOAD_REMEDY}."] * bool(done.not_backed_up)
+    if done.unacknowledged:
+        notes.append(
+            "A file in the cloud may be a missing file under a new name, so deleted files stay in the backup until you "
+            f"do that or run: capsa acknowledge {quote(done.key)}"
+        )
     if done.pinned:
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
         remedy = f"If that was intended, run: capsa acknowledge {quote(done.key)}"
