@@ -94,7 +94,7 @@ def test_source_files_that_are_named_exist(page: Path) -> None:
     assert not [name for name in named if not any((base / name).exists() for base in (ROOT, ROOT / "src" / "capsa"))]
 
 
-@pytest.mark.parametrize("layer", ["faces", "api", "client", "node", "core"])
+@pytest.mark.parametrize("layer", ["faces", "api", "client", "node", "core", "platform"])
 def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
     picture = (ROOT / "docs" / "pictures" / "packages.svg").read_text("utf-8")
     box = picture.partition(f'class="name">{layer}<')[2].partition("<rect")[0]

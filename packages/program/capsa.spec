@@ -3,6 +3,8 @@
 # PyInstaller is kept up, works offline, and takes its parts from PyPI. PyOxidizer is no longer maintained; `pex --scie` and
 # everything on python-build-standalone download Python from elsewhere at build time.
 
+import sys
+
 from PyInstaller.utils.hooks import collect_all, collect_submodules, copy_metadata
 
 
@@ -17,7 +19,8 @@ for package in ("capsa", "iroh"):  # they name files and modules that are found 
     data, libraries, modules = data + found[0], libraries + found[1], modules + found[2]
 for package in ("capsa", "grpcio", "iroh", "keyring", "mfusepy", "websockets", "zeroconf"):  # extras are not followed
     data += copy_metadata(package, recursive=True)  # the licences of all packages
-modules += ["keyring.backends.SecretService", "mfusepy", "secretstorage", "watchfiles._rust_notify"]  # imported by their names
+modules += ["keyring.backends.SecretService", "mfusepy", "secretstorage"]  # imported by their names
+modules += [] if sys.platform == "linux" else ["watchfiles._rust_notify"]
 
 analysis = Analysis(
     ["program.py"],

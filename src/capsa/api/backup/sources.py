@@ -23,7 +23,7 @@ from capsa.client.scan.mounts import CACHE_TAG
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
 from capsa.core.schedule import FolderRule
-from capsa.platform.reading import allow_downloads
+from capsa.platform.source_files import allow_downloads
 
 
 def sources_of(root: Path, rule: FolderRule, *, had: int = 0, may_be_empty: bool = False) -> PutSources:

@@ -26,7 +26,7 @@ from capsa.client.scan.jobs import Stored
 from capsa.client.scan.walk import walk
 from capsa.core.schedule import FolderRule
 from capsa.platform.status import read_status
-from capsa.platform.watching import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
+from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
 
 Report: TypeAlias = tuple[str, str]
 """What happened, and why changes may go unnoticed."""

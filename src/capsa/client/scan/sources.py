@@ -20,7 +20,7 @@ from capsa.core.files.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError, from_os_error
 from capsa.platform.extended import Target, get_extended
 from capsa.platform.files import open_file
-from capsa.platform.reading import find_data, is_locked, read_link_target
+from capsa.platform.source_files import find_data, is_locked, read_link_target
 from capsa.platform.status import Status, read_status
 
 STEP_SIZE: Final = 16 * 1024 * 1024

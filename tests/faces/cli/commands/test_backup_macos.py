@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from capsa.api.files.sources import make_sources
-from capsa.platform import extended, fuse, reading
+from capsa.platform import extended, fuse, source_files
 from capsa.platform.machine import mounts
 from tests.faces.cli.commands.backing import ann, read
 
@@ -187,10 +187,10 @@ def test_only_the_own_mounts_in_a_folder_are_asked_and_they_are_not_entered(tmp_
 
 
 def test_holes_are_not_trusted(tmp_path, monkeypatch):
-    monkeypatch.setattr(reading, "sys", DARWIN)
+    monkeypatch.setattr(source_files, "sys", DARWIN)
     with (tmp_path / "file").open("wb") as file:
         file.truncate(1 << 20)
-        assert reading.find_data(file.fileno(), 0, 1 << 20) == 0
+        assert source_files.find_data(file.fileno(), 0, 1 << 20) == 0
 
 
 def test_a_refused_mount_names_the_system_extension(monkeypatch):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from capsa.api.health.self_test.expecting import closing
+from capsa.api.health.self_test.assertions import closing
 from capsa.platform.extended import HAS_EXTENDED, Target, get_extended, list_extended, set_extended
 from capsa.platform.files import open_file
 from capsa.platform.machine.mounts import OWN_KIND, devices_of, name_file_systems, real_path

@@ -6,7 +6,7 @@ import os
 import stat
 from pathlib import Path
 
-from capsa.api.health.self_test.expecting import closing, raises
+from capsa.api.health.self_test.assertions import closing, raises
 from capsa.platform.files import long_path, open_file, open_folder
 from capsa.platform.status import is_same_file, read_status
 

@@ -6,7 +6,7 @@ import errno
 import os
 from pathlib import Path
 
-from capsa.api.health.self_test.expecting import closing, raises
+from capsa.api.health.self_test.assertions import closing, raises
 from capsa.platform import folders
 from capsa.platform.durable_files import begin_writing, flush_drives, sync_names, sync_to_drive
 from capsa.platform.files import open_file

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from io import FileIO
 from pathlib import Path
 
-from capsa.api.health.self_test.expecting import raises
+from capsa.api.health.self_test.assertions import raises
 from capsa.platform.files import open_file
 from capsa.platform.locks import FOLDER_LOCK_FILE, folder_locked, is_locked, lock_file
 

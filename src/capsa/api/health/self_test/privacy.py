@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from capsa.api.health.self_test.expecting import raises
+from capsa.api.health.self_test.assertions import raises
 from capsa.platform import privacy
 
 

@@ -12,8 +12,8 @@ from itertools import islice
 import pytest
 
 from capsa.platform.files import open_file
-from capsa.platform.reading import allow_downloads, find_data, is_locked, read_link_target
-from capsa.platform.watching import HAS_FOLDER_WATCHES, open_watches, watch_tree
+from capsa.platform.source_files import allow_downloads, find_data, is_locked, read_link_target
+from capsa.platform.watches import HAS_FOLDER_WATCHES, open_watches, watch_tree
 from capsa.platform.windows.attributes import Record, is_placeholder, parse_listing, portable_target, system_kind
 
 
