@@ -25,7 +25,7 @@ from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import binning_time, reserve_size
 from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
-from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError
+from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -136,6 +136,11 @@ class TargetUpdater(Component):
 
         With `upkeep`, releases are passed on even if that is not due. With `check`, all its objects are read first.
         """
+        if not self._members.roster.is_member(self._config.owner):  # a recovery accepts only the catalogs of members
+            raise RefusedError(
+                "The target cannot give your files back while you are not a member of the network.",
+                "If you have just joined, keep 'capsa up' running until a member accepts this computer.",
+            )
         record, now = self._registry.get(site.id), int(self._clock.now())
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
         async with self.writing(site) as (store, prefix, states):

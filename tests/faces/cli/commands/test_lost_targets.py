@@ -9,7 +9,7 @@ import pytest
 import capsa
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.test_target import Ann, files_of
-from tests.faces.cli.inprocess import run_well
+from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until_alive
 from tests.homes import stop_all
 
@@ -125,3 +125,13 @@ def test_the_old_disk_is_refused_after_new_keys_with_both_ways_to_go_on(ann):
     assert "make a new folder on it" in refusal and "'capsa --home DIR recover --from'" in refusal
     (ann.usb / "new").mkdir()
     ann.backup("--to", ann.usb / "new")
+
+
+@pytest.mark.full
+def test_a_disk_is_not_called_complete_before_a_member_has_accepted_the_computer(ann):
+    joiner = ann.folder / "joiner"
+    assert not run_well(joiner, "join", "--name", "Ben", stdin=ann("invite").last["invite"].encode()).last["admitted"]
+    outcome = run(joiner, "backup", str(ann.docs), "--to", str(ann.usb))
+    [update] = outcome.documents[-2]["backup"]["targets"]
+    assert (outcome.code, update["state"]) == (1, "failed")
+    assert "while you are not a member" in outcome.stderr
