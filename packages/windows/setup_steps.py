@@ -27,6 +27,7 @@ from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import expanded
 from capsa.faces.service.homes import installed_service, stop_service
+from capsa.platform.windows.supervisor import unregister_program
 
 REFUSED: Final = 3
 """The exit status of a step that has printed why it failed. Any other failure means that the program is damaged."""
@@ -92,6 +93,7 @@ def register(program: Path, stopped: Path) -> None:
 def unregister(program: Path, stopped: Path) -> None:
     """Remove the command from the user's PATH, and remove the services that would start the program at logon."""
     _set_in_path(program / "bin", present=False)
+    unregister_program(program)  # also the services that were not running, whose data directories are unknown
     for root in {_usual_home(), *_listed(stopped)}:
         _run(program, root, "service", "remove")
 

@@ -101,3 +101,18 @@ def test_what_windows_would_not_start_is_refused(manager, monkeypatch):
     monkeypatch.setattr(sys, "executable", "C:\\" + "long\\" * 50 + "capsa.exe")
     with pytest.raises(RefusedError, match="too long"):
         manager.install()
+
+
+def test_only_the_entries_of_a_removed_program_are_removed(manager, tmp_path, monkeypatch):
+    folder = tmp_path / "Zoë Ann" / "program"
+    monkeypatch.setattr(sys, "executable", f"{folder}-other\\pythonw.exe")
+    manager.install()
+    supervisor.unregister_program(folder)
+    assert "program-other" in logon_command(manager) and manager.file.exists()
+
+    monkeypatch.setattr(sys, "executable", str(folder / "pythonw.exe").upper())
+    manager.install()
+    supervisor.unregister_program(folder)
+    assert not manager.file.exists()
+    with pytest.raises(FileNotFoundError):
+        logon_command(manager)

@@ -28,6 +28,7 @@ from capsa.platform.windows.bindings import check, close_handle, declare, kernel
 
 RUN_KEY: Final = r"Software\Microsoft\Windows\CurrentVersion\Run"
 APPROVED_KEY: Final = r"Software\Microsoft\Windows\CurrentVersion\Explorer\StartupApproved\Run"
+_MODULE: Final = "capsa.platform.windows.supervisor"
 _COMMAND_LENGTH_MAX: Final = 260
 """The limit of a value of the Run key, according to Microsoft's "Run and RunOnce Registry Keys"."""
 _FINAL_EXITS: Final = (0, 2)
@@ -70,6 +71,19 @@ def unregister(name: str) -> None:
     for path in (RUN_KEY, APPROVED_KEY):
         with suppress(FileNotFoundError), winreg.OpenKey(winreg.HKEY_CURRENT_USER, path, 0, winreg.KEY_WRITE) as key:
             winreg.DeleteValue(key, name)
+
+
+def unregister_program(folder: Path) -> None:
+    """Remove every entry of the Run key that starts a program in this folder, and the files of such services."""
+    with winreg.CreateKey(winreg.HKEY_CURRENT_USER, RUN_KEY) as key:
+        entries = [winreg.EnumValue(key, index) for index in range(winreg.QueryInfoKey(key)[1])]
+    inside = os.path.normcase(folder) + os.sep
+    for name, line, _ in entries:
+        if isinstance(line, str) and os.path.normcase(os.path.expandvars(line)).lstrip('" ').startswith(inside):
+            unregister(name)
+            if _MODULE in line:  # with its file, the service would still count as installed
+                with suppress(OSError):
+                    file_of(name).unlink()
 
 
 def is_disabled(name: str) -> bool:
@@ -126,7 +140,7 @@ def _event_name(name: str) -> str:
 
 
 def _command(name: str) -> list[str]:
-    return [_python(sys.executable, "pythonw.exe"), "-P", "-m", "capsa.platform.windows.supervisor", name]
+    return [_python(sys.executable, "pythonw.exe"), "-P", "-m", _MODULE, name]
 
 
 def _python(program: str, variant: str) -> str:
