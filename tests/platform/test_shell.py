@@ -8,7 +8,15 @@ import sys
 
 import pytest
 
-from capsa.platform.shell import clean_up_commands, quote_all, quote_for_windows, quoting_hint, with_home
+from capsa.platform.shell import (
+    clean_up_commands,
+    quote_all,
+    quote_for_windows,
+    quoting_hint,
+    set_variables,
+    with_home,
+    worded,
+)
 
 
 @pytest.mark.parametrize(
@@ -58,3 +66,10 @@ def test_a_quotation_mark_that_a_backslash_escaped_is_recognised():
         assert "backslash" in quoting_hint(["backup", word], "win32")
         assert not quoting_hint(["backup", word], "linux")
     assert not quoting_hint(["backup", "E:\\", "--before", 'echo "a b" c', '"a b.exe" c'], "win32")
+
+
+def test_variables_and_hints_are_written_for_the_system():
+    values = {"KEY": "a+b/c", "PLACE": "Ann's $(b)"}
+    assert set_variables(values, "linux") == """export KEY=a+b/c PLACE='Ann'"'"'s $(b)'"""
+    assert set_variables(values, "win32") == "$env:KEY = 'a+b/c'; $env:PLACE = 'Ann''s $(b)'"
+    assert [worded("a", on_windows="b", system=system) for system in ("linux", "darwin", "win32")] == ["a", "a", "b"]

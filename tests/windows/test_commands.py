@@ -5,9 +5,13 @@ from __future__ import annotations
 import pytest
 
 from capsa.api.home.settings import read_settings
+from capsa.api.keystore.unattended import WAYS
+from capsa.core.text.advice import plain_advice
 from capsa.faces.cli import main
+from capsa.faces.cli.commands import unlock
 from capsa.faces.cli.exits import Exit
 from capsa.platform.privacy import make_private
+from capsa.stores.disk import OVERSTRAINED_HINT
 from tests.windows.test_data_directory import open_to_everyone
 
 pytestmark = pytest.mark.steady
@@ -37,3 +41,13 @@ def test_a_pipeline_is_refused_before_it_is_scheduled(tmp_path, capfd):
         assert run(tmp_path, "backup", "--daily", "03:00", *words, "dump | pack") == Exit.USAGE
         assert "pipeline" in capfd.readouterr().err
         assert not read_settings(tmp_path / "home").keep
+
+
+def test_hints_name_nothing_that_windows_lacks(tmp_path, capfd):
+    assert run(tmp_path, "init", "--no-passphrase") == Exit.DONE
+    assert run(tmp_path, "access", "add", "restic", "--folder", "a $(b)") == Exit.DONE
+    said = capfd.readouterr().out
+    assert "$env:RESTIC_REPOSITORY = 's3:http://127.0.0.1:4750/a $(b)'" in said
+    for text in (said, WAYS, unlock.EXPLANATION, OVERSTRAINED_HINT):
+        assert not [word for word in ("export ", "systemd", "ulimit") if word in text]
+    assert plain_advice(WAYS) == "Under Settings, let capsa unlock your keys."

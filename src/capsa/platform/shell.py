@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 _PLAIN: Final = re.compile(r"[\w+=:./\\-]+")
@@ -32,8 +32,25 @@ def quote_for_windows(word: str) -> str:
     if _PLAIN.fullmatch(word):
         return word
     if _ACTIVE_IN_DOUBLE_QUOTES.search(word):
-        return "'" + _SINGLE_QUOTES.sub(r"\g<0>\g<0>", word) + "'"
+        return _literal(word)
     return '"' + re.sub(r"\\+\Z", r"\g<0>\g<0>", word) + '"'  # a final backslash would escape the quotation mark
+
+
+def _literal(word: str) -> str:
+    """Return a string of PowerShell in which nothing is expanded."""
+    return "'" + _SINGLE_QUOTES.sub(r"\g<0>\g<0>", word) + "'"
+
+
+def set_variables(values: Mapping[str, str], system: str = sys.platform) -> str:
+    """Return the line that sets environment variables for later commands; on Windows, for PowerShell."""
+    if system == "win32":
+        return "; ".join(f"$env:{name} = {_literal(value)}" for name, value in values.items())
+    return "export " + " ".join(f"{name}={shlex.quote(value)}" for name, value in values.items())
+
+
+def worded(usual: str, *, on_windows: str, system: str = sys.platform) -> str:
+    """Return the wording of a message for this system, if the usual one names something that Windows lacks."""
+    return on_windows if system == "win32" else usual
 
 
 def with_home(words: Iterable[str], expand: Callable[[str], str], system: str = sys.platform) -> list[str]:

@@ -36,13 +36,17 @@ from capsa.platform.durable_files import (
     write_at,
 )
 from capsa.platform.files import open_file
+from capsa.platform.shell import worded
 from capsa.platform.space import disk_space
 from capsa.platform.status import read_status
 from capsa.stores.ownership import create_file, make_folder
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE, errno.EBUSY})
 """Errors that say nothing about the stored data: a resource is short, the disk was moved, or a program holds a file."""
-OVERSTRAINED_HINT: Final = "Close other programs on this computer, or raise its limit of open files ('ulimit -n')."
+OVERSTRAINED_HINT: Final = worded(
+    "Close other programs on this computer, or raise its limit of open files ('ulimit -n').",
+    on_windows="Close other programs on this computer.",
+)
 HELD_HINT: Final = "Try again. If this keeps happening, exclude the folder from virus scans and from synchronisation."
 _STALE_HINT: Final = "Move the store back to where it was, or restart the node where it is now."
 _BORROWED: Final = ".borrowed"

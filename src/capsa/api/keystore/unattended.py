@@ -21,15 +21,17 @@ from capsa.core.keystore.key_file import PASSPHRASE_FILE_SIZE_MAX, SealedKeystor
 from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from_os_error
 from capsa.platform.files import open_file
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
+from capsa.platform.shell import worded
 from capsa.runtime import Lane, Workers
 from capsa.stores.ownership import write_file
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
 MEANING: Final = "Anyone who can read that file and the data directory can read and remove all your files."
-WAYS: Final = (
+WAYS: Final = worded(
     "Run 'capsa unlock --unattended --passphrase-file FILE' or, on a desktop, 'capsa unlock --keychain'; or give the "
-    f"node's service the systemd credential {CREDENTIAL}."
+    f"node's service the systemd credential {CREDENTIAL}.",
+    on_windows="Run 'capsa unlock --keychain', or else 'capsa unlock --unattended --passphrase-file FILE'.",
 )
 _LONG_ENOUGH_S: Final = 7 * 86400
 """An owner who unlocked the keys for longer has chosen to do that again and again."""

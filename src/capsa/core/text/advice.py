@@ -15,7 +15,7 @@ _ON_THE_PAGE: Final = {
     r"run 'capsa revoke' for one that is lost": "remove one that is lost under Network",
     r"Run 'capsa unlock', then 'capsa doctor' to count the files\.": "Open Files to have them counted.",
     r"Run 'capsa doctor' to count the files\.": "They are being counted.",
-    r"Run 'capsa unlock[^.]*(for permanent options|has ways that last|the systemd credential [\w-]+)\.": (
+    r"Run 'capsa unlock[^.]*(for permanent options|has ways that last|or else [^.]*|systemd credential [\w-]+)\.": (
         "Under Settings, let capsa unlock your keys."
     ),
     r", or run 'capsa unlock'": "",

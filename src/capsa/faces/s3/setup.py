@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from shlex import quote
 from typing import Final
 
 from capsa.core.access import AccessKey
 from capsa.faces.http.server import Endpoint
+from capsa.platform.shell import quote, set_variables, worded
 
 REGION: Final = "us-east-1"
 """What clients assume; any other is taken, too."""
@@ -22,19 +22,20 @@ def is_bucket_name(name: str) -> bool:
 
 def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
     """Return the settings of three kinds of programs, and a first command for each."""
-    place, trusted = key.folder or "BUCKET", quote(str(endpoint.certificate)) if endpoint.certificate else ""
+    place, trusted = key.folder or "BUCKET", str(endpoint.certificate or "")
     remote = "capsa-" + (re.sub(r"[^A-Za-z0-9_]+", "-", key.name).strip("-") or "key")
     # Debian 12's restic does not read RESTIC_CACERT, and its rclone fails if AWS_CA_BUNDLE is set.
-    restic = f"restic --cacert {trusted}" if trusted else "restic"
-    rclone = f"AWS_CA_BUNDLE= rclone --ca-cert {trusted}" if trusted else "rclone"
+    restic = f"restic --cacert {quote(trusted)}" if trusted else "restic"
+    without_bundle = worded("then: AWS_CA_BUNDLE=", on_windows="then, in a new window:")
+    rclone = f"{without_bundle} rclone --ca-cert {quote(trusted)}" if trusted else "then: rclone"
     return [
         "",
-        "# The AWS command, boto3 and restic, in a shell:",
-        f"export AWS_ACCESS_KEY_ID={key.id}",
-        f"export AWS_SECRET_ACCESS_KEY={key.secret}",
-        f"export AWS_ENDPOINT_URL={quote(endpoint.url)} AWS_DEFAULT_REGION={REGION}",
-        *([f"export AWS_CA_BUNDLE={trusted} RESTIC_CACERT={trusted}"] if trusted else []),
-        f"export RESTIC_REPOSITORY={quote(f's3:{endpoint.url}/{place}')}",
+        f"# The AWS command, boto3 and restic, in {worded('a shell', on_windows='PowerShell')}:",
+        set_variables({"AWS_ACCESS_KEY_ID": key.id}),
+        set_variables({"AWS_SECRET_ACCESS_KEY": key.secret}),
+        set_variables({"AWS_ENDPOINT_URL": endpoint.url, "AWS_DEFAULT_REGION": REGION}),
+        *([set_variables({"AWS_CA_BUNDLE": trusted, "RESTIC_CACERT": trusted})] if trusted else []),
+        set_variables({"RESTIC_REPOSITORY": f"s3:{endpoint.url}/{place}"}),
         f"# then: aws s3 ls {quote(f's3://{place}/')}    or: {restic} init",
         "",
         "# rclone, in the file that 'rclone config file' names:",
@@ -44,5 +45,5 @@ def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
         f"endpoint = {endpoint.url}",
         f"access_key_id = {key.id}",
         f"secret_access_key = {key.secret}",
-        f"# then: {rclone} ls {quote(f'{remote}:{place}')}",
+        f"# {rclone} ls {quote(f'{remote}:{place}')}",
     ]

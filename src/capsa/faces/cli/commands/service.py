@@ -18,7 +18,10 @@ from capsa.faces.cli.parser import parse
 from capsa.faces.cli.start import tell_of_silence
 from capsa.faces.service.homes import installed_service, restart_service, service_of, start_service, stop_service
 from capsa.platform.services.managers import Manager, check_may_change, manager_of
+from capsa.platform.shell import worded
 
+_STARTS: Final = worded("starts with the computer", on_windows="starts when you log in")
+_NEXT_START: Final = worded("start of the computer", on_windows="time that you log in")
 EXPLANATION: Final = (
     "'service install' runs the node as a daemon: the node starts now, starts with the computer, and restarts after a "
     "failure. It uses systemd on Linux and launchd on macOS; on Windows, the node starts when you log in. By default "
@@ -27,13 +30,16 @@ EXPLANATION: Final = (
     "capsa.toml. A node that is already running is stopped first. Install the service again to change its options, "
     "or after you have moved capsa or the data directory.\n\n"
     "'service status' shows whether the service is running. 'service stop' stops it until 'service start' or the next "
-    "start of the computer. 'service remove', or 'uninstall', stops and uninstalls the service, and keeps the data "
+    f"{_NEXT_START}. 'service remove', or 'uninstall', stops and uninstalls the service, and keeps the data "
     "directory."
 )
 EXAMPLES: Final = (
     ("capsa service install", "keep the node running in the background"),
     ("capsa service install -- --capacity 200GB", "install the service with options of 'capsa up'"),
-    ("capsa service install --print", "only print the systemd unit or launchd file"),
+    (
+        "capsa service install --print",
+        worded("only print the systemd unit or launchd file", on_windows="only print the service file"),
+    ),
     (
         "capsa --home /srv/capsa service install --system",
         "as root: keep the node running even when you are not logged in",
@@ -95,7 +101,7 @@ async def _install(root: Path, options: Namespace, screen: Screen) -> None:
     remark = manager.install()
     await start_service(root, manager, tell_of_silence)
     screen.document({"installed": True, "file": str(manager.file)})
-    screen.say(f"The node runs as a service, and starts with the computer. Its log: {manager.log}")
+    screen.say(f"The node runs as a service, and {_STARTS}. Its log: {manager.log}")
     if remark:
         screen.note(remark)
 

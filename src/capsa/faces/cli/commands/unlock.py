@@ -16,7 +16,11 @@ from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker
 from capsa.faces.cli.options import PASSPHRASE, add_keys
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
+from capsa.platform.shell import worded
 
+_OR_CREDENTIAL: Final = worded(
+    f", or give the node's service the systemd credential {CREDENTIAL} instead", on_windows=""
+)
 EXPLANATION: Final = (
     "While your keys are unlocked, commands do not ask for the passphrase. The running node keeps the keys in memory "
     "only, until the time is up, you run 'capsa lock', or the node stops.\n\n"
@@ -25,7 +29,7 @@ EXPLANATION: Final = (
     "scheduled backups. Commands still ask for the passphrase.\n\n"
     "On a computer without a desktop, --unattended lets the node read the file given with --passphrase-file whenever "
     f"it needs the keys, until you run 'capsa lock --unattended'. {MEANING} Keep the file on an encrypted or removable "
-    f"disk, or give the node's service the systemd credential {CREDENTIAL} instead.\n\n"
+    f"disk{_OR_CREDENTIAL}.\n\n"
     f"{PASSPHRASE}"
 )
 EXAMPLES: Final = (
