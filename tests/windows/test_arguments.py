@@ -24,3 +24,19 @@ def test_a_failure_explains_an_escaped_quotation_mark(tmp_path: Path, capsys: py
     run_well(home := tmp_path / "home", "init")
     assert main(["--home", str(home), "backup", "--no-passphrase", f'{tmp_path}" --to E:\\'])
     assert "ends with a backslash" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("command", [("backup",), ("put", "-r")])
+def test_a_folder_has_one_key_in_whatever_case_it_is_typed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
+) -> None:
+    (folder := tmp_path / "Documents").mkdir()
+    (folder / "letter.txt").write_text("Dear Ann")
+    monkeypatch.chdir(tmp_path)
+    run_well(home := tmp_path / "home", "init", "--no-passphrase", "--copies", "0")
+    run_well(home, *command, "Documents")
+    (folder / "secret.txt").write_text("not to be stored")
+    for typed in ("documents", str(folder).swapcase()):
+        run_well(home, *command, typed, "--exclude", f"{typed}/secret.txt")
+    assert [one["key"] for one in run_well(home, "ls").documents] == ["Documents/letter.txt"]
+    assert [one["key"] for one in run_well(home, "ls", str(folder).lower()).documents] == ["Documents/letter.txt"]

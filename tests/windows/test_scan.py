@@ -101,6 +101,7 @@ def test_a_root_is_named_after_its_drive_or_share(path, name):
         ("{top}\\sub\\b", {"Sub/b"}),
         ("{top}\\Old [2019]", {"Old [2019]/x"}),
         ("docs\\Old [2019]", {"Old [2019]/x"}),
+        ("DOCS\\sub\\b", {"Sub/b"}),
         ("Q:\\sub", set()),
     ],
 )

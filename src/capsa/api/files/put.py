@@ -38,6 +38,7 @@ from capsa.core.files.names import check_new_key
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.text.quantities import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError
+from capsa.platform.machine.paths import in_disk_case
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -177,7 +178,7 @@ async def put_file(
     progress: Progress,
 ) -> StoredFile:
     """Store one file under a key, by default its name; raise its error if it fails."""
-    path = os.fspath(path)
+    path = in_disk_case(os.fspath(path))
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
     sources = PutSources([path], check_new_key(key_of(path) if key is None else key))
@@ -276,7 +277,7 @@ async def put_folder(
     """
     snapshot, mirror = options.get("snapshot", False), _limit_of(options.get("mirror", False))
     put_options = make_put_options(connection.clock.now(), options, PutFolderArguments)
-    path = os.fspath(folder)
+    path = in_disk_case(os.fspath(folder))
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
     key, patterns = None if key is None else check_new_key(key), [exclude] if isinstance(exclude, str) else exclude

@@ -13,7 +13,15 @@ from typing import Final
 from blake3 import blake3
 
 from capsa.client.files.disk_paths import decode_folder, part_of
-from capsa.platform.machine.paths import exchanged_path, is_foreign, is_full_path, is_share, native_path, typed_path
+from capsa.platform.machine.paths import (
+    exchanged_path,
+    in_disk_case,
+    is_foreign,
+    is_full_path,
+    is_share,
+    native_path,
+    typed_path,
+)
 
 _NOTES: Final = "folders"
 
@@ -29,6 +37,11 @@ def users_home() -> Path:
 def absolute(path: str | os.PathLike[str]) -> Path:
     """Return a path from the root, without `..`; links stay."""
     return Path(os.path.abspath(path))  # noqa: PTH100
+
+
+def entered(path: str | os.PathLike[str]) -> Path:
+    """Return a path that the user gave as `absolute` does, and in the case that it has on the disk."""
+    return Path(in_disk_case(str(absolute(path))))
 
 
 def without_links(path: Path) -> Path:
@@ -76,7 +89,7 @@ def doubt_about(target: Path, root: Path) -> str:
 
 def note_place(root: Path, folder: str, key: str) -> None:
     """Note in a home that a folder is stored under a key. The note names neither, unless the key is not its name."""
-    path = absolute(folder)
+    path = entered(folder)
     with suppress(OSError):
         (root / _NOTES).mkdir(mode=0o700, exist_ok=True)
         _note_of(root, path).write_bytes(b"" if key == part_of(path.name) else key.encode())
@@ -95,7 +108,7 @@ def key_at(root: Path, text: str) -> str:
     """Return the key that an absolute path stands for, if it lies in a noted folder; else the text as it is."""
     if not is_typed_path(text) or text.startswith("./") or not text.strip("/"):
         return text
-    path = absolute(local(text))
+    path = entered(local(text))
     if (found := find_place(root, path)) is None:
         return text
     return "/".join([found[1], *map(part_of, path.relative_to(found[0]).parts)]) + "/" * text.endswith("/")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import absolute, doubt_about, find_place, is_typed_path, local, without_links
+from capsa.api.home.places import doubt_about, entered, find_place, is_typed_path, local, without_links
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import decode_name, name_of, part_of, status_of
@@ -32,7 +32,7 @@ async def find_key(
     contents = await connection.contents()
     is_path = what in (".", "..") or is_typed_path(what)
     try:
-        path = absolute(local(what) if is_path else what)
+        path = entered(local(what) if is_path else what)
         names = _names_at(connection.home.root, path, snapshots) if what else []
     except FileNotFoundError:  # the working directory was deleted, which may be why the owner restores
         path, names = Path(what), []

@@ -23,7 +23,7 @@ from capsa.api.files.put import make_put_options
 from capsa.api.files.put_run import PutResult
 from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import abbreviated, absolute, find_place, local, without_links
+from capsa.api.home.places import abbreviated, entered, find_place, local, without_links
 from capsa.api.home.schedule_settings import TABLE_NAMES, folder_table
 from capsa.api.home.settings import add_folder, change_folder, read_settings
 from capsa.api.keystore.unattended import check_unattended
@@ -265,7 +265,7 @@ def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule
     """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
     if not text:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
-    rules, path = kept_rules(root), absolute(text)
+    rules, path = kept_rules(root), entered(text)
     named = next((rule for rule in rules if rule.key == text.rstrip("/")), None)
     path = Path(named.folder) if named and not os.path.lexists(path) else path
     key = None if key is None else typed_new_key(key, folder=True)

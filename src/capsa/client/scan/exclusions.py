@@ -260,8 +260,8 @@ def _escape(name: str) -> str:
 
 def _goes_on(folder: str, path: str) -> bool:
     """Whether a path begins with the folder as it was typed, and cannot mean anything inside it."""
-    first = path.partition("/")[0]
-    return path.startswith(with_slashes(os.path.normpath(folder)) + "/") and not (Path(folder) / first).exists()
+    first, typed = path.partition("/")[0], with_slashes(os.path.normpath(folder))
+    return folded(path).startswith(f"{folded(typed)}/") and not (Path(folder) / first).exists()
 
 
 def _below(tops: Collection[str], places: Collection[str]) -> str | None:

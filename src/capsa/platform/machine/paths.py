@@ -10,8 +10,13 @@ import os
 import re
 import stat
 import sys
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path, PurePath, PureWindowsPath
 from typing import Final
+
+if sys.platform == "win32":
+    from capsa.platform.windows.folders import listed_last_name
 
 _ON_DRIVE: Final = re.compile(r"/[A-Za-z]:(/|\Z)")
 
@@ -45,6 +50,33 @@ def is_share(path: Path) -> bool:
 def is_full_path(text: str) -> bool:
     """Whether a typed text is an absolute path on this system, or begins with `~` for the user's home directory."""
     return native_path(text).is_absolute() or f"{text}/".replace(os.sep, "/").startswith("~/")
+
+
+def in_disk_case(path: str) -> str:
+    """Return a path that the user typed with its names in the case that they have on the disk.
+
+    Windows finds `Documents` under `documents`, too. A link keeps its own name, and a relative path stays relative. On
+    other systems, the path is returned as it is. Never pass a path from the network: see `is_share`.
+    """
+    if sys.platform == "win32":
+        return in_listed_case(path, listed_last_name)
+    else:
+        return path
+
+
+def in_listed_case(path: str, listed_name: Callable[[str], str]) -> str:
+    """Return a path of Windows with a capital drive letter, and each name in the case that `listed_name` gives for it.
+
+    That function gets the path up to the name. If it raises `OSError`, or returns another name, the typed one stays.
+    """
+    typed = PureWindowsPath(path)
+    found = PureWindowsPath(typed.anchor.upper() if typed.drive[1:] == ":" else typed.anchor)
+    for name in typed.parts[bool(typed.anchor) :]:
+        listed = name
+        with suppress(OSError):
+            listed = listed_name(str(found / name))
+        found /= listed if listed.casefold() == name.casefold() else name
+    return path if str(found) == str(typed) else str(found)
 
 
 def is_hidden(entry: os.DirEntry[str]) -> bool:

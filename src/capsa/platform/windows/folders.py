@@ -87,6 +87,17 @@ def listed_name(name: str, folder: int) -> str:
     return found.raw[12 : 12 + size].decode("utf-16-le", "surrogatepass")
 
 
+def listed_last_name(path: str) -> str:
+    """Return the `listed_name` of the entry that a path ends with; `OSError` if there is none."""
+    parent, name = os.path.split(path)
+    folder = handles.open_folder(parent or ".", follow=True, folder=None)
+    try:
+        with _opened(name, folder, 0):  # this refuses a wildcard, for which the listing would give any match
+            return listed_name(name, folder)
+    finally:
+        os.close(folder)
+
+
 def read_link(name: str, folder: int) -> str:
     """See `capsa.platform.folders.read_link`."""
     return portable_target(os.readlink(_path_of(name, folder)))  # noqa: PTH115 - a Path would tidy it

@@ -18,7 +18,7 @@ from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import find_place, note_place
+from capsa.api.home.places import entered, find_place, note_place
 from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
 from capsa.api.pipes import CommandOutput, Stdin
 from capsa.api.results import FailedFile, StoredFile
@@ -41,6 +41,7 @@ from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import PutReport, warn_if_lowered
 from capsa.faces.cli.start import at_home
+from capsa.platform.machine.paths import in_disk_case
 
 EXPLANATION: Final = (
     "Use 'capsa backup' for backups with snapshots and schedules; this command stores individual files and folders. "
@@ -186,7 +187,7 @@ def _sources(options: Namespace) -> PutSources:
         [partial(CommandOutput, options.stdin_from)] if options.stdin_from else []
     )
     return make_sources(
-        [path for path in paths if path != STDIN],
+        [in_disk_case(path) for path in paths if path != STDIN],
         None if key is None else typed_new_key(key, folder=options.recursive),
         homes=[home_root(options), usual_home()],
         exclude=options.exclude or (),
@@ -226,7 +227,7 @@ async def _note_folders(connection: HomeConnection, options: Namespace, sources:
 
             if clash := await find_clash(connection, path, key):
                 screen.note(one_line(f"{clash.message} This put mixes the two; --as NAME keeps them apart."))
-        if options.key is None and not options.dry_run and find_place(connection.home.root, path) is None:
+        if options.key is None and not options.dry_run and find_place(connection.home.root, entered(path)) is None:
             note_place(connection.home.root, path, key)
 
 
