@@ -23,7 +23,9 @@ def test_every_invariant_holds_with_batches_of_every_size(monkeypatch: pytest.Mo
         asked(promises, home, message)
 
     monkeypatch.setattr(Promises, "asked", counting)
-    for seed in range(6):
+    for seed in range(40):  # about one run in four has a batch of several blocks
         account = live(draw(seed))
         assert not account.invariant, account.found
+        if seed >= 5 and len(batches) >= 3:
+            break
     assert batches == {1, 2, 3}
