@@ -223,6 +223,8 @@ async def test_a_running_node_follows_its_settings_pings_and_shows_a_failure(hom
     monkeypatch.setattr(notifications, "LOOK_S", 0.05)
     monkeypatch.setattr(notifications, "read_result", lambda process, _: process.wait())
     monkeypatch.setattr("capsa.api.schedule.supervisor.LOOK_S", 0.05)
+    # Once the URLs are stored, this home has data without copies, and rightly sends no ping.
+    monkeypatch.setattr("capsa.api.schedule.supervisor.is_outdated", lambda stored, current: False)
     server.answer, ready = answer(500), asyncio.Event()
 
     async def is_shown():
