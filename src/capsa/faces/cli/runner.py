@@ -56,6 +56,16 @@ async def _interruptible(work: Coroutine[None, None, T]) -> T:
         stop_listening()
 
 
+def _is_for_another_loop(context: dict[str, Any]) -> bool:
+    """Whether the event loop only reports that gRPC woke it for an event of another loop.
+
+    All loops of a process share gRPC's queue of events. The loop that an event belongs to may be closed by now, or may
+    have taken the event first. No event that anyone waits for is lost (https://github.com/grpc/grpc/issues/25364).
+    """
+    is_from_queue = "PollerCompletionQueue._handle_events" in context.get("message", "")
+    return is_from_queue and isinstance(context.get("exception"), (RuntimeError, BlockingIOError))
+
+
 class Complaints:
     """Logs in a sentence what the event loop reports while no caller waits: cron mails whatever a command prints.
 
@@ -70,7 +80,7 @@ class Complaints:
         asyncio.get_running_loop().set_exception_handler(self._take)
 
     def _take(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        if is_harmless(context):
+        if is_harmless(context) or _is_for_another_loop(context):
             return
         error = context.get("exception")
         if not isinstance(error, OSError) or error.errno not in _SCARCE:
