@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,8 @@ class Fickle(Liar):
 
     def __init__(self, *args: object) -> None:
         super().__init__(*args)  # type: ignore[arg-type]
-        self.gave_up = asyncio.Event()
+        self.gave_up: defaultdict[bytes, asyncio.Event] = defaultdict(asyncio.Event)
+        """By the digest of each claim part."""
         self._tasks: list[asyncio.Task[None]] = []
 
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
@@ -33,17 +35,17 @@ class Fickle(Liar):
 
     async def _give_up(self, part: ClaimPart, indexes: tuple[int, ...]) -> None:
         await self.ask("ann", GivenUp(part.digest, indexes), Pong)
-        self.gave_up.set()
+        self.gave_up[part.digest].set()
 
 
 class Slow(Liar):
-    """Gives its receipts once another node gave up blocks."""
+    """Gives each receipt once another node has given up the blocks of that claim part."""
 
     fickle: Fickle
 
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         if isinstance(message, Claim):
-            await self.fickle.gave_up.wait()
+            await self.fickle.gave_up[ClaimPart.parse(message.part, self.config.network).digest].wait()
         return await super()._handle(session, message, payload)
 
 
