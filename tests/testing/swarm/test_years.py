@@ -156,3 +156,14 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed):
 def test_lives_with_a_rare_coincidence_end_well(seed):
     account = WORKLOADS[YEARS].live(draw_without_target(seed))
     assert not account.invariant, format_account(account)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "seed",
+    [412007, 412043],
+    ids=["a lost computer's target is left behind", "a target is updated while a lost computer's claims are collected"],
+)
+def test_lives_with_a_target_end_well(seed):
+    account = WORKLOADS[YEARS].live(draw_years(seed))
+    assert not account.invariant, format_account(account)

@@ -31,6 +31,7 @@ from capsa.runtime import loop_time
 _log = logging.getLogger(__name__)
 _PROGRESS: Final = "inherited"
 _PROGRESS_SIZE_MAX: Final = 4 * 1024 * 1024
+_POLL_SECONDS: Final = 0.25
 _MEMBER_SECONDS: Final = 3600.0
 """How long one member is asked before the others have their turn: one that lies can list parts without end."""
 
@@ -77,6 +78,12 @@ class InheritanceSearch(Component):
         """Whether one of these has been off for a short time only: it may have copies, and a later catalog."""
         statuses = self._peers.liveness.holders()
         return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
+
+    async def wait(self, seconds: float) -> None:
+        """Wait until the search is no longer `under_way`, for so many seconds at most."""
+        give_up = loop_time() + seconds
+        while self.under_way and loop_time() < give_up:  # noqa: ASYNC110 - any new statement may change it
+            await asyncio.sleep(_POLL_SECONDS)
 
     def wake(self) -> None:
         """Look at once for revocations, and for members that can be asked."""

@@ -38,6 +38,9 @@ LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
 _REST_SECONDS: Final = 600.0
 """Between two updates that no command asked for, while a target stays where it is."""
+_INHERITANCE_SECONDS: Final = 60.0
+"""How long an update waits while the claims of revoked computers are collected. Their releases are learnt last, so
+blocks that were deleted long ago would count as lacking."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
 _FULL_HINT: Final = (
@@ -153,6 +156,7 @@ class TargetKeeper(Component, TaskOwner):
             offered, site.offered = list(site.offered.values()), {}
         try:
             descriptor = await site.locate()
+            await self._inheritance_search.wait(_INHERITANCE_SECONDS)
             progress.copied, site.evicted = progress.copied + site.evicted, 0
             await self.registry.move(site.id, site.address)
             await self.registry.change(site.id, bin_days=descriptor.bin_days)
@@ -199,7 +203,8 @@ class TargetKeeper(Component, TaskOwner):
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """As `TargetUpdater.note_removals_copied`."""
+        """As `TargetUpdater.note_removals_copied`; also for the releases that are still being collected."""
+        await self._inheritance_search.wait(_INHERITANCE_SECONDS)
         await self._updater.note_removals_copied(marks)
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:

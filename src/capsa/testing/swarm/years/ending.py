@@ -18,6 +18,7 @@ from capsa.api.files.remove import remove
 from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.schedule.backups import store_settings
+from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
@@ -43,6 +44,7 @@ _LAG_SECONDS: Final = 3600.0
 _OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
 """Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
 _LATE_BACKUP: Final = re.compile(r"capsa restore FOLDER --at (\w+) -o DIR', then run 'capsa acknowledge FOLDER")
+_LOST_TARGET: Final = re.compile(r"if it is permanently gone, run: capsa target remove (\w+)")
 _LOSS_SHARE: Final = 0.2
 """Of the lives, how many end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
@@ -169,6 +171,8 @@ class Ending:
         if not isinstance(status, Assessment):
             return f"{home} gives no status: {status!r}"
         await self._add_copy_if_advised(home, status.verdict.advice)
+        for finding in status.verdict.findings:
+            await self._forget_target_if_advised(home, finding.remedy)
         left = [one for one in status.verdict.findings if one.level is not Level.OK and one.name not in _OTHER_REMEDIES]
         return f"repair named no loss, and {home} says {left[0].message!r}" if left else ""
 
@@ -180,6 +184,19 @@ class Ending:
                 await self._troubles.invite(Command(home), self._chance)
             if await cast.command(Command(home), _wanted_copies) == 1:
                 await self._upkeep.change_copies(Command(home), self._chance)
+
+    async def _forget_target_if_advised(self, home: str, advice: str) -> None:
+        """Forget the target of a lost computer, as the others have given it up: it must not be green till then."""
+        if not (named := _LOST_TARGET.search(advice)):
+            return
+
+        async def forget(connection: HomeConnection) -> None:
+            async def unlocked() -> HomeConnection:
+                return connection
+
+            await stop_using_target(connection, named[1], unlocked)
+
+        await self._cast.command(Command(home), forget)
 
     async def _fetch_late_backup_if_advised(self, home: str, advice: str) -> None:
         """Restore a lost computer's backup that has turned up after an earlier one was restored, and acknowledge it."""
@@ -291,6 +308,7 @@ class Ending:
                 health = await self._verdicts.ask(home, locked=locked)
                 if health is None or health.safety is not Safety.SAFE:
                     await self._add_copy_if_advised(home, health.advice if health else "")
+                    await self._forget_target_if_advised(home, health.advice if health else "")
                     await self._fetch_late_backup_if_advised(home, health.advice if health else "")
                     return f"with {'locked' if locked else 'open'} keys, {home} says {health!r}"
         return ""
