@@ -161,8 +161,12 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [412007, 412043],
-    ids=["a lost computer's target is left behind", "a target is updated while a lost computer's claims are collected"],
+    [412007, 412043, 412075],
+    ids=[
+        "a lost computer's target is left behind",
+        "an update begins before a lost computer's releases are known",
+        "an update begins before a lost computer's claims are known",
+    ],
 )
 def test_lives_with_a_target_end_well(seed):
     account = WORKLOADS[YEARS].live(draw_years(seed))

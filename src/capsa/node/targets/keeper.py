@@ -14,7 +14,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import DeviceMark, HeldBack, TargetAddress, TargetLine, Task
 from capsa.core.ids import BlockId, Buffer, ClaimId
 from capsa.core.text.quantities import count_of, join
-from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
+from capsa.errors import BusyError, CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
@@ -39,8 +39,8 @@ LOOK_SECONDS: Final = 15.0
 _REST_SECONDS: Final = 600.0
 """Between two updates that no command asked for, while a target stays where it is."""
 _INHERITANCE_SECONDS: Final = 60.0
-"""How long an update waits while the claims of revoked computers are collected. Their releases are learnt last, so
-blocks that were deleted long ago would count as lacking."""
+"""How long an update waits while the claims of revoked computers are collected. Until they and their releases
+are known, it cannot tell what the target needs."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
 _FULL_HINT: Final = (
@@ -157,6 +157,11 @@ class TargetKeeper(Component, TaskOwner):
         try:
             descriptor = await site.locate()
             await self._inheritance_search.wait(_INHERITANCE_SECONDS)
+            if self._inheritance_search.under_way:
+                raise BusyError(
+                    "The target must wait until the members have listed the files of your revoked computers.",
+                    "Keep 'capsa up' running, or run 'capsa target sync' later.",
+                )
             progress.copied, site.evicted = progress.copied + site.evicted, 0
             await self.registry.move(site.id, site.address)
             await self.registry.change(site.id, bin_days=descriptor.bin_days)

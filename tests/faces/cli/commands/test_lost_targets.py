@@ -135,3 +135,13 @@ def test_a_disk_is_not_called_complete_before_a_member_has_accepted_the_computer
     [update] = outcome.documents[-2]["backup"]["targets"]
     assert (outcome.code, update["state"]) == (1, "failed")
     assert "while you are not a member" in outcome.stderr
+
+
+@pytest.mark.gate
+def test_a_disk_is_not_called_complete_while_the_files_of_a_lost_computer_are_collected(ann, monkeypatch):
+    ann.backup("--to", ann.usb)
+    with monkeypatch.context() as patch:
+        patch.setattr("capsa.node.targets.keeper._INHERITANCE_SECONDS", 0)
+        patch.setattr("capsa.node.copies.inheritance_search.InheritanceSearch.under_way", True)
+        assert "must wait until the members have listed" in ann("target", "sync", code=1).stderr
+    ann("target", "sync")
