@@ -161,11 +161,12 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [412007, 412043, 412075],
+    [412007, 412043, 412075, 412135],
     ids=[
         "a lost computer's target is left behind",
         "an update begins before a lost computer's releases are known",
         "an update begins before a lost computer's claims are known",
+        "an owner without friends is safe on the target",
     ],
 )
 def test_lives_with_a_target_end_well(seed):

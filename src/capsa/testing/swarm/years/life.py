@@ -59,6 +59,7 @@ class YearsLife:
         self._ending = Ending(cast, book, files, backups, troubles, self._verdicts, upkeep, restores)
         self._clearance = Clearance(cast, book, conditions, restores)
         self._targets = targets = Targets(cast, book, restores)
+        self._verdicts.expect_on_target = targets.expect
         thief = Thief(cast, book, backups, troubles)
         self._at_a_computer: dict[Does, Callable[[Command, random.Random], Awaitable[bool]]] = {
             Does.PUT: files.put,

@@ -19,6 +19,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import remove_target
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.targets import TargetWork
 from capsa.core.ids import format_id
 from capsa.testing.swarm.violations import Invariant, violated
@@ -39,6 +40,7 @@ class _Promise(Struct, frozen=True):
     drive: SimDrive
     snapshots: set[str]
     files: dict[str, bytes] | None = None
+    may_have_more: bool = False
 
 
 class Targets:
@@ -92,6 +94,13 @@ class Targets:
 
         return await self._cast.command(how, work) is True
 
+    def expect(self, files: list[VersionEntry], snapshots: set[str]) -> None:
+        """Keep a copy of the drive, on which a verdict has just called these files and snapshots safe."""
+        digests = {one.key: one.digest for one in files}
+        promise = _Promise(self._drive.copy(), snapshots, digests, may_have_more=True)
+        if not any((one.files, one.snapshots) == (digests, snapshots) for one in self._promises):
+            self._promises.append(promise)
+
     async def put_away(self) -> None:
         """Keep a copy of the drive as the faults have left it, and run `target remove` at each computer."""
         cast, book = self._cast, self._book
@@ -140,8 +149,12 @@ class Targets:
                 violated(Invariant.TARGET_RECOVERS, f"{home} does not list snapshot {min(missing)[:8]}")
             for snapshot in (one for one in listed if one.id in promise.snapshots):
                 await self._restores.check(home, snapshot, Invariant.TARGET_RECOVERS)
-            if promise.files is not None and (found := await cast.command(Command(home), _digests)) != promise.files:
-                violated(Invariant.TARGET_RECOVERS, f"{home} has {found!r}, not {promise.files!r}")
+            if promise.files is not None:
+                found = await cast.command(Command(home), _digests)
+                if promise.may_have_more and isinstance(found, dict):
+                    found = {key: digest for key, digest in found.items() if key in promise.files}
+                if found != promise.files:
+                    violated(Invariant.TARGET_RECOVERS, f"{home} has {found!r}, not {promise.files!r}")
             cast.reached.note(Seen.TARGET_RECOVERED)
             await cast.cut_power(home)
 

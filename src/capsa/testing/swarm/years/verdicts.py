@@ -12,6 +12,7 @@ A verdict cannot know everything, and these are excused:
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
@@ -29,6 +30,8 @@ from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
 from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
 from capsa.testing.swarm.years.plans import Seen
 
+_SAFE_ON_TARGET: Final = "Your files are safe on usb"
+"""How a verdict begins that relies on the drive, as when the owner has no friend left."""
 _NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) + 2 * QUICK.tick
 """Within which a node knows that another is gone, or has audited one that is back."""
 
@@ -42,6 +45,8 @@ class Verdicts:
         self.drilled = set[str]()
         self.missed: object = None
         """What the last drill missed, or why it did not come to its end."""
+        self.expect_on_target: Callable[[list[VersionEntry], set[str]], None] | None = None
+        """Has it checked that the target, as it is now, recovers these files and the snapshots with these ids."""
 
     async def ask(self, home: str, *, locked: bool) -> Health | None:
         """Return a computer's verdict, if it gives one; raise a `ViolationError` if that is wrongly green."""
@@ -53,12 +58,18 @@ class Verdicts:
             if health.safety is Safety.SAFE and not self._book.forks:
                 cast.reached.note(Seen.GREEN_LOCKED if locked else Seen.GREEN)
                 still, others = self.listed(home), [*others, *self.others(home)]
-                self._check(home, [one for one in listed.files if one in still.files], others, begun, health)
+                files = [one for one in listed.files if one in still.files]
+                expect_on_target = self.expect_on_target if health.sentence.startswith(_SAFE_ON_TARGET) else None
+                if expect_on_target is None:
+                    self._check(home, files, others, begun, health)
                 if uncopied := self._uncopied(listed, still, [*others, *self.unnoticed(home, begun)]):
-                    for one in await list_snapshots(replace(connection, opened=cast.keys)):
-                        if one.id in uncopied and not one.damaged:
-                            found = f"{home} says {health.sentence!r}, but the others lack snapshot {one.id[:8]}"
-                            violated(Invariant.GREEN_RESTORES, found)
+                    snapshots = await list_snapshots(replace(connection, opened=cast.keys))
+                    uncopied &= {one.id for one in snapshots if not one.damaged}
+                if expect_on_target is not None:
+                    expect_on_target(files, uncopied)
+                elif uncopied:
+                    found = f"{home} says {health.sentence!r}, but the others lack snapshot {min(uncopied)[:8]}"
+                    violated(Invariant.GREEN_RESTORES, found)
             return health
 
         health = await cast.command(Command(home, locked=locked), work)
