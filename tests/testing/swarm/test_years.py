@@ -161,12 +161,13 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [412007, 412043, 412075, 412135],
+    [412007, 412043, 412075, 412135, 412207],
     ids=[
         "a lost computer's target is left behind",
         "an update begins before a lost computer's releases are known",
         "an update begins before a lost computer's claims are known",
         "an owner without friends is safe on the target",
+        "only an absent target may have a rotten block",
     ],
 )
 def test_lives_with_a_target_end_well(seed):

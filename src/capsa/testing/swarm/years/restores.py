@@ -77,7 +77,7 @@ class Restores:
             violated(Invariant.SNAPSHOTS_RESTORE, f"{home} cannot list its snapshots: {listed!r}")
         if any(one.damaged for one in listed):
             cast.reached.note(Seen.DAMAGE_REPORTED)
-        return [one for one in listed if not one.damaged]
+        return [one for one in listed if not (one.damaged or one.unchecked)]  # damaged, unless a target has the rest
 
     async def check(self, home: str, snapshot: Snapshot, invariant: Invariant) -> None:
         """Restore a snapshot into an empty folder; raise a `ViolationError` unless it is exactly what was backed up.
