@@ -80,7 +80,7 @@ class InheritanceSearch(Component):
         return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
 
     async def wait(self, seconds: float) -> None:
-        """Wait until the search is no longer `under_way`, for so many seconds at most."""
+        """Wait until the search has ended, or until the timeout has passed."""
         give_up = loop_time() + seconds
         while self.under_way and loop_time() < give_up:  # noqa: ASYNC110 - any new statement may change it
             await asyncio.sleep(_POLL_SECONDS)

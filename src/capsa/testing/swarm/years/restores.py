@@ -44,7 +44,7 @@ class Restores:
             return False
         snapshots = await self._undamaged(how.home)
         for snapshot in snapshots:
-            await self.check(how.home, snapshot, Invariant.SNAPSHOTS_RESTORE)
+            await self.check(how.home, snapshot, Invariant.SNAPSHOTS_RESTORE, absent=snapshot.unchecked)
         return bool(snapshots)
 
     async def restore_elsewhere(self, how: Command, chance: random.Random) -> bool:
@@ -77,12 +77,13 @@ class Restores:
             violated(Invariant.SNAPSHOTS_RESTORE, f"{home} cannot list its snapshots: {listed!r}")
         if any(one.damaged for one in listed):
             cast.reached.note(Seen.DAMAGE_REPORTED)
-        return [one for one in listed if not (one.damaged or one.unchecked)]  # damaged, unless a target has the rest
+        return [one for one in listed if not one.damaged]
 
-    async def check(self, home: str, snapshot: Snapshot, invariant: Invariant) -> None:
+    async def check(self, home: str, snapshot: Snapshot, invariant: Invariant, *, absent: tuple[str, ...] = ()) -> None:
         """Restore a snapshot into an empty folder; raise a `ViolationError` unless it is exactly what was backed up.
 
         If no backup reported this snapshot, its files must have been stored once, and be the same in each restore.
+        The restore may fail only by naming one of the `absent` targets, which the listing has named before.
         """
         cast, book, target = self._cast, self._book, self._cast.scratch / "restored"
         name = f"snapshot {snapshot.id[:8]} of {snapshot.prefix!r}"
@@ -96,6 +97,9 @@ class Restores:
 
         target.mkdir()
         if (failure := await cast.command(Command(home), work)) != "":
+            if any(f"it may be on {one}" in str(failure) for one in absent):
+                shutil.rmtree(target)
+                return
             violated(invariant, f"{home} cannot restore {name}: {failure!r}")
         found = {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
         shutil.rmtree(target)

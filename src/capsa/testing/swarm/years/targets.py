@@ -95,7 +95,7 @@ class Targets:
         return await self._cast.command(how, work) is True
 
     def expect(self, files: list[VersionEntry], snapshots: set[str]) -> None:
-        """Keep a copy of the drive, on which a verdict has just called these files and snapshots safe."""
+        """Keep a copy of the drive. The status has just said that these files and snapshots are safe on it."""
         digests = {one.key: one.digest for one in files}
         promise = _Promise(self._drive.copy(), snapshots, digests, may_have_more=True)
         if not any((one.files, one.snapshots) == (digests, snapshots) for one in self._promises):

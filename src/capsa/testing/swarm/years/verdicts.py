@@ -31,7 +31,7 @@ from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
 from capsa.testing.swarm.years.plans import Seen
 
 _SAFE_ON_TARGET: Final = "Your files are safe on usb"
-"""How a verdict begins that relies on the drive, as when the owner has no friend left."""
+"""The beginning of a green status that relies on the drive, for example when the owner has no friend left."""
 _NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) + 2 * QUICK.tick
 """Within which a node knows that another is gone, or has audited one that is back."""
 
@@ -46,7 +46,7 @@ class Verdicts:
         self.missed: object = None
         """What the last drill missed, or why it did not come to its end."""
         self.expect_on_target: Callable[[list[VersionEntry], set[str]], None] | None = None
-        """Has it checked that the target, as it is now, recovers these files and the snapshots with these ids."""
+        """Registers the files and snapshot ids that a recovery from the target, as it is now, must return."""
 
     async def ask(self, home: str, *, locked: bool) -> Health | None:
         """Return a computer's verdict, if it gives one; raise a `ViolationError` if that is wrongly green."""
