@@ -105,7 +105,8 @@ class CurrentContents(Contents):
         self.entries = sum(head.entries for head in self.newest.values())
         self.lamport = max((head.lamport for head in self.newest.values()), default=0)
         self.branches: dict[Head, Branch] = {}
-        """Further heads of the same devices, where a device's chain has forked (`read`)."""
+        """Further heads of the same devices, where a device's chain has forked (`read`). One that lacks pages is among
+        the `newest`, too, once the later heads of its chain are merged."""
         self.partial: dict[NodeId, bool] = {}
         """The devices whose newest tree lacks pages, and whether an earlier one is whole. `roots` has what is left."""
         self.remains: dict[NodeId, dict[Head, PageRef]] = {}
@@ -118,7 +119,7 @@ class CurrentContents(Contents):
     @property
     def all_heads(self) -> list[Head]:
         """Return the newest heads, then the others."""
-        return [*self.newest.values(), *self.branches]
+        return list(dict.fromkeys((*self.newest.values(), *self.branches)))
 
     @property
     def is_plain(self) -> bool:
@@ -171,7 +172,8 @@ class CurrentContents(Contents):
         This comes before all reading: a reader that met a gap on its way could not take back what it has yielded.
         """
         log, now = self._link.gaps, asyncio.get_running_loop().time()
-        others = {device: root for device, root in self.roots.items() if root and device != self.owner.device}
+        trusted = None if await self._is_own_head_a_branch() else self.owner.device
+        others = {device: root for device, root in self.roots.items() if root and device != trusted}
         unchecked = log.unchecked({root.id for root in others.values()}, now)
         others = {device: root for device, root in others.items() if root.id in unchecked}
         missing = await self._gather(list(others.values()))
@@ -182,10 +184,19 @@ class CurrentContents(Contents):
             else:
                 await self._fall_back(self.newest[device], left, missing)
 
+    async def _is_own_head_a_branch(self) -> bool:
+        """Whether this home has left its first chain, and has merged a later head of it than the listed one."""
+        if self.owner.device not in self.newest or len(self.newest) == 1:
+            return False
+        return (await self._link.ask(TellDevice(self.owner.device), DeviceReport)).newest_merged
+
     async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
         """Read what is `left` of a device's newest tree, and its earlier trees back to a whole or merged one."""
         reply = await self._link.ask(TellDevice(head.device), DeviceReport)
         if reply.own:
+            if reply.newest_merged:  # a member who slept has brought an old head of a chain that this home has left
+                self.roots[head.device] = left
+                self.branches[head] = Branch.LOST if all(missing.values()) else Branch.AWAY
             return
         self.roots[head.device] = left
         remains = self.remains[head.device] = {head: left} if left else {}

@@ -84,7 +84,7 @@ class DeviceReport(Message, frozen=True, array_like=True):
 
     `earlier` are its heads before the newest, newest first; if they are too many, the complete one is among them.
     `merged` are the digests of those whose entries are in this home's catalog. `given_up`: no member had the missing
-    pages of its newest one.
+    pages of its newest one. `newest_merged`: its newest one is in this home's catalog, so any listed head is a branch.
     """
 
     code = 188
@@ -94,6 +94,7 @@ class DeviceReport(Message, frozen=True, array_like=True):
     earlier: Blobs
     merged: Ids = ()
     given_up: bool = False
+    newest_merged: bool = False
 
 
 class FindReleased(Message, frozen=True, array_like=True):

@@ -231,6 +231,7 @@ class CatalogHandlers(Component):
     async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
         device, chain = NodeId(message.device), self._members.chain.own
         record, earlier = self._members.record(device), self._members.earlier_heads(device)
+        newest_heads = [head for head, _ in self._members.own_newest()]
         name = (record.name if record else "") or self._members.roster.device_name(device)
         while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
             del earlier[-2]  # the last one is the complete one
@@ -241,6 +242,7 @@ class CatalogHandlers(Component):
             earlier=tuple(head.signed for head in earlier),
             merged=tuple(head.digest for head in earlier if self._members.has_merged(head)),
             given_up=self._members.has_given_up(device),
+            newest_merged=any(self._members.has_merged(head) for head in newest_heads if head.device == device),
         ), ()
 
     def _parse_head(self, signed: bytes) -> Head:
