@@ -244,8 +244,11 @@ class RunSnapshot:
 
     def _may_be_in_cloud(self, version: VersionEntry) -> bool:
         """Whether a version may have become a placeholder. A file that is still on the disk was excluded instead."""
-        if not self._findings.placeholders.may_be_renamed(version):
+        placeholders = self._findings.placeholders
+        if not placeholders.may_be_renamed(version):
             return False
+        if placeholders.has_other_spelling(version.key):  # Windows and macOS still find it under its old name
+            return True
         within = full_key(version).removeprefix(self.key + SEPARATOR)
         return status_of(Path(self._path, name_of(within)), follow=False) is None
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from itertools import product
 from typing import Final
 
@@ -11,7 +12,7 @@ from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.long_keys import shorten
-from capsa.core.files.names import last_part
+from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
 
 _SECOND_NS: Final = 1_000_000_000
@@ -34,6 +35,7 @@ class Placeholders:
         self.not_backed_up: set[str] = set()
         """The keys of those whose present content is not stored, or may not be. `compare` finds them."""
         self._has_unacknowledged = False
+        self._folded_keys: set[str] = set()
         self._looks: set[tuple[int | None, int]] = set()
         self._folder_names: set[str] = set()
         self._folder_times: set[int] = set()
@@ -50,6 +52,7 @@ class Placeholders:
             for view in (one for one in views if self.found[one.key].is_folder and not _folders_in(one)):
                 self._folder_names.add(last_part(view.key))
                 self._folder_times.add(self.found[view.key].mtime_ns // _SECOND_NS)
+        self._folded_keys = {_fold(key) for key in self.not_backed_up}
         self._has_unacknowledged = not self.not_backed_up <= self.acknowledged
         files = (one for key, one in self.found.items() if key in self.not_backed_up and not one.is_folder)
         self._looks = {(one.size, one.mtime_ns // _SECOND_NS) for one in files}
@@ -65,6 +68,11 @@ class Placeholders:
             if last_part(view.key) in self._folder_names or not self._folder_times.isdisjoint(_around(folder.mtime_ns)):
                 self._renamed_folders.add(view.key)
 
+    def has_other_spelling(self, key: str) -> bool:
+        """Whether a placeholder that is not backed up has this key, or lies around it, in any case or Unicode form."""
+        parts = _fold(key).split(SEPARATOR)
+        return any(SEPARATOR.join(parts[: end + 1]) in self._folded_keys for end in range(len(parts)))
+
     def may_be_renamed(self, version: VersionEntry) -> bool:
         """Whether a placeholder that is not backed up may be the new name of a file, or of a folder around it.
 
@@ -78,6 +86,10 @@ class Placeholders:
         if not self._looks or version.kind is not Kind.FILE:
             return False
         return not self._looks.isdisjoint(product((version.size, None), _around(version.mtime_ns)))
+
+
+def _fold(key: str) -> str:
+    return unicodedata.normalize("NFC", key).casefold()
 
 
 def _around(time_ns: int) -> range:

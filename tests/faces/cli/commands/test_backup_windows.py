@@ -16,6 +16,7 @@ from capsa.api.desktop.backups import list_local_backups
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.snapshots.file_warnings import check_file_warnings
+from capsa.client.files.disk_paths import status_of
 from capsa.core.text.advice import plain_advice
 from capsa.platform.status import name_behind_stub
 from capsa.platform.windows import attributes
@@ -203,6 +204,22 @@ def test_a_renamed_placeholder_keeps_its_content_under_the_old_name(ann, cloud):
     assert "docs/sub/c" in ann.keys("docs")
 
 
+@pytest.mark.parametrize(
+    ("placeholder", "old", "new"), [("a", "a", "A"), ("sub/c", "sub", "Sub"), ("sub", "sub", "Sub")]
+)
+def test_a_placeholder_that_is_renamed_only_in_case_keeps_its_content(ann, cloud, monkeypatch, placeholder, old, new):
+    def status_in_any_case(path, **how):
+        return status_of({str(one).lower(): one for one in ann.docs.rglob("*")}.get(str(path).lower(), path), **how)
+
+    monkeypatch.setattr("capsa.api.files.run_snapshot.status_of", status_in_any_case)
+    ann.backup()
+    (ann.docs / old).rename(ann.docs / new)
+    cloud.evict(placeholder.replace(old, new))
+    for _ in range(2):
+        assert ann.backup("--keep-last", "1", code=1)["gone"] == 0
+    assert restored(ann, code=1) == ALL
+
+
 def edit_and_rename(ann, cloud):
     (ann.docs / "a").unlink()
     write(ann.docs, {"final": "edited in the cloud"})
@@ -277,6 +294,8 @@ def test_a_put_with_mirror_keeps_a_renamed_placeholder_under_the_old_name(ann, c
     cloud.evict("renamed")
     ann("put", "-r", "docs", "--mirror", code=1)
     assert "docs/a" in ann.keys("docs")
+    ann("put", "-r", "docs", "--mirror", "--exclude", "renamed")
+    assert "docs/a" not in ann.keys("docs")
 
 
 def test_a_put_fails_only_for_placeholders_that_are_not_stored(ann, cloud):
