@@ -118,6 +118,10 @@ class Gossiper(Component):
         await wait_at_most(self._timing.ask, self._caught_up)
         self._caught_up.set()
 
+    def await_new_members(self) -> None:
+        """Have `catch_up` wait once more: members were learnt of that no node has told of, so none was dialled yet."""
+        self._caught_up.clear()
+
     async def ask_all(self) -> set[NodeId]:
         """Exchange lists with every member that can be reached, until none has more; return those that answered."""
         await self.catch_up()

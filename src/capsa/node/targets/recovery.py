@@ -68,6 +68,7 @@ class TargetRecovery(Component):
         super().__init__(context)
         self._segments = self._storage.segments
         self._members = peers.members
+        self._gossiper = peers.gossiper
         self._secrets = peers.secrets
         self._releases = releases
         self._registry = registry
@@ -106,7 +107,10 @@ class TargetRecovery(Component):
 
     async def learn(self, state: TargetState) -> None:
         """Take in the members, the secrets and the heads of a state."""
+        known = set(self._members.others())
         await self._members.absorb(Sync(statements=state.statements, records=state.records, heads=state.heads))
+        if not known.issuperset(self._members.others()):
+            self._gossiper.await_new_members()
         await self._secrets.keep(state.secrets)
 
     async def _take_old_heads(self, site: Site, states: Sequence[StateName]) -> None:
