@@ -34,7 +34,9 @@ class TargetState(Struct, frozen=True, array_like=True):
     parts: tuple[bytes, ...]
     """The digests of the claim parts on the target that belong to it. An interrupted update may have added others."""
     incomplete: tuple[bytes, ...]
-    """Those of the `parts` that lack blocks which are needed."""
+    """Those of the `parts` that lack blocks which are needed.
+
+    Both name the digest of a revoked computer's head in place of its parts, if these may not all have been known."""
     releases: tuple[bytes, ...]
     """Signed releases of claims in the `parts` whose blocks were not copied. The store gets them after this state."""
 

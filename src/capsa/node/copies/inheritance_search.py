@@ -74,8 +74,13 @@ class InheritanceSearch(Component):
         """Return the members that may have parts which are not counted here."""
         return [node for node in self._members.others() if node in self._progress.unasked]
 
+    def awaited(self) -> list[NodeId]:
+        """Return those of the `unasked` that do not count as lost, and so are expected to answer."""
+        statuses = self._peers.liveness.holders()
+        return [node for node in self.unasked if statuses.get(node) is not HolderStatus.LOST]
+
     def awaits_sleepers(self) -> bool:
-        """Whether one of these has been off for a short time only: it may have copies, and a later catalog."""
+        """Whether one of the `unasked` has been off for a short time only: it may have copies, and a later catalog."""
         statuses = self._peers.liveness.holders()
         return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
 

@@ -14,10 +14,11 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import DeviceMark, HeldBack, TargetAddress, TargetLine, Task
 from capsa.core.ids import BlockId, Buffer, ClaimId
 from capsa.core.text.quantities import count_of, join
-from capsa.errors import BusyError, CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
+from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.targets.collection import TargetCollector
@@ -38,9 +39,6 @@ LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
 _REST_SECONDS: Final = 600.0
 """Between two updates that no command asked for, while a target stays where it is."""
-_INHERITANCE_SECONDS: Final = 60.0
-"""How long an update waits while the claims of revoked computers are collected. Until they and their releases
-are known, it cannot tell what the target needs."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
 _FULL_HINT: Final = (
@@ -71,7 +69,7 @@ class TargetKeeper(Component, TaskOwner):
         self._inheritance_search = replication.inheritance_search
         self.recovery = TargetRecovery(context, peers, replication.releases, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
-        self._updater = TargetUpdater(context, peers, replication.fetcher, registry, self.recovery)
+        self._updater = TargetUpdater(context, peers, replication, registry, self.recovery)
         self._collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, registry, self._updater)
         self._seeder = Seeder(context, peers, replication, maintenance)
@@ -128,8 +126,14 @@ class TargetKeeper(Component, TaskOwner):
         )
 
     def _is_current(self, record: TargetRecord) -> bool:
-        """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too."""
-        return record.updated > 0 and not record.failure and set(marks_of(self._updater.heads())) <= set(record.heads)
+        """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.
+
+        A lost member who has returned may have listed claims that the target lacks.
+        """
+        if not record.updated or record.failure:
+            return False
+        has_answered = set(record.unasked).intersection(self._members.others()) - set(self._inheritance_search.unasked)
+        return not has_answered and set(marks_of(self._updater.heads())) <= set(record.heads)
 
     # --- tasks
 
@@ -156,12 +160,6 @@ class TargetKeeper(Component, TaskOwner):
             offered, site.offered = list(site.offered.values()), {}
         try:
             descriptor = await site.locate()
-            await self._inheritance_search.wait(_INHERITANCE_SECONDS)
-            if self._inheritance_search.under_way:
-                raise BusyError(
-                    "The target must wait until the members have listed the files of your revoked computers.",
-                    "Keep 'capsa up' running, or run 'capsa target sync' later.",
-                )
             progress.copied, site.evicted = progress.copied + site.evicted, 0
             await self.registry.move(site.id, site.address)
             await self.registry.change(site.id, bin_days=descriptor.bin_days)
@@ -191,9 +189,15 @@ class TargetKeeper(Component, TaskOwner):
             site.rests_until = loop_time() + _REST_SECONDS
         progress.is_collection_due = self._collector.is_due(site, progress)
         if progress.lacking:
-            blocks = count_of(len(progress.lacking), "block")
-            where = "only other targets have" if progress.lacking == progress.elsewhere else "nothing within reach has"
-            await self._note_failure(site.id, f"{name} lacks {blocks} that {where}.")
+            await self._note_failure(site.id, self._describe_lack(name, progress))
+
+    def _describe_lack(self, name: str, progress: Progress) -> str:
+        if progress.awaited:
+            members = join([one.name for one in name_nodes(self._members, progress.awaited)])
+            verb = "has" if len(progress.awaited) == 1 else "have"
+            return f"{name} may lack files of your revoked computers: {members} {verb} not listed them yet."
+        where = "only other targets have" if progress.lacking == progress.elsewhere else "nothing within reach has"
+        return f"{name} lacks {count_of(len(progress.lacking), 'block')} that {where}."
 
     async def _measure(self, *, even_if_unchanged: bool) -> None:
         """Note how much is only on each target. That takes seconds for a terabyte, so the status does not do it."""
@@ -208,8 +212,7 @@ class TargetKeeper(Component, TaskOwner):
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """As `TargetUpdater.note_removals_copied`; also for the releases that are still being collected."""
-        await self._inheritance_search.wait(_INHERITANCE_SECONDS)
+        """As `TargetUpdater.note_removals_copied`."""
         await self._updater.note_removals_copied(marks)
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from capsa.core.control.targets import TargetWork
-from capsa.core.ids import BlockId
+from capsa.core.ids import BlockId, NodeId
 
 
 class Progress(Struct):
@@ -19,6 +19,8 @@ class Progress(Struct):
     as_of: int = 0
     elsewhere: set[BlockId] = set()
     complete_as_of: int = 0
+    awaited: list[NodeId] = []
+    """The members that may have claims of revoked computers which an update could not know."""
     is_finished: bool = False
     """Whether an update has left nothing out."""
     was_ahead: bool = False

@@ -26,8 +26,9 @@ from capsa.core.targets.deletion import binning_time, reserve_size
 from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, RefusedError
-from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
+from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.progress import Progress
@@ -41,6 +42,9 @@ from capsa.stores.targets.store import TargetStore
 
 UPKEEP_SECONDS: Final = 20 * 3600
 """Between two comparisons of all claims, for releases. A nightly backup does one, also if it begins a little early."""
+_INHERITANCE_SECONDS: Final = 60.0
+"""How long an update waits while the claims of revoked computers are collected. Until they and their releases
+are known, it cannot tell what the target needs."""
 _HELD_PARTS_MAX: Final = 64
 """The claim parts that are in memory at once, for the last round of an update."""
 _ROUNDS_MAX: Final = 50
@@ -75,7 +79,7 @@ class TargetUpdater(Component):
         self,
         context: NodeContext,
         peers: PeerStack,
-        fetcher: Fetcher,
+        replication: ReplicationStack,
         registry: TargetRegistry,
         recovery: TargetRecovery,
     ) -> None:
@@ -84,7 +88,8 @@ class TargetUpdater(Component):
         self._members = peers.members
         self._secrets = peers.secrets
         self._links = peers.links
-        self._fetcher = fetcher
+        self._fetcher = replication.fetcher
+        self._inheritance_search = replication.inheritance_search
         self._registry = registry
         self._recovery = recovery
         self._foreign: dict[bytes, int] = {}
@@ -104,6 +109,7 @@ class TargetUpdater(Component):
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
         """Let targets get the releases of other computers, unless one of these has a newer head than those `marks`."""
+        await self._inheritance_search.wait(_INHERITANCE_SECONDS)  # it may bring further releases
         noted = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
         own, copied = {head.device for head in self.heads()}, {mark.device: mark.sequence for mark in marks}
         others = (head for head in self._members.own_heads() if head.device not in own)
@@ -141,7 +147,12 @@ class TargetUpdater(Component):
                 "The target cannot give your files back while you are not a member of the network.",
                 "If you have just joined, keep 'capsa up' running until a member accepts this computer.",
             )
-        record, now = self._registry.get(site.id), int(self._clock.now())
+        await self._inheritance_search.wait(_INHERITANCE_SECONDS)
+        if self._inheritance_search.under_way:
+            raise _inheritance_pending()
+        # A member who answers from now on may list parts that this update misses.
+        unasked, awaited = self._inheritance_search.unasked, self._inheritance_search.awaited()
+        revoked, record, now = self._members.revoked_devices(), self._registry.get(site.id), int(self._clock.now())
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
         async with self.writing(site) as (store, prefix, states):
             newest = await read_state(site.requests, states[-1], self._registry.key) if states else None
@@ -161,6 +172,14 @@ class TargetUpdater(Component):
             # Before the heads are read: they may need what is released later.
             await self._settle_parts(site, store, newest, copy, progress)
             heads = await self._copy_all(site, store, copy, progress)
+            if self._members.revoked_devices() != revoked:
+                raise _inheritance_pending()
+            inherited = self._revoked_heads()
+            unproven = [BlockId(head.digest) for head in self._unproven(inherited)]
+            if unproven and awaited:  # a head's digest stands for the parts that are not known
+                progress.awaited = awaited
+                progress.lacking.update(unproven)
+                copy.incomplete.update(unproven)
             await self._check_catalog(store, heads)
             await store.flush()
             state = self._state_with(heads, copy)
@@ -170,7 +189,15 @@ class TargetUpdater(Component):
                 name = StateName(prefix, states[-1].number + 1 if states else 1, now)
                 await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
-            done = partial(self._registry.change, site.id, updated=now, heads=marks_of(heads), failure="")
+            done = partial(
+                self._registry.change,
+                site.id,
+                updated=now,
+                heads=marks_of(heads),
+                failure="",
+                inherited=marks_of(inherited),
+                unasked=tuple(unasked) if unproven else (),
+            )
             if not progress.lacking:
                 await done(lacks=(), excused=())
                 await self._release(store, [*state.releases, *releases], states)
@@ -180,6 +207,17 @@ class TargetUpdater(Component):
             elif progress.lacking == progress.elsewhere and record.excuses(copy.incomplete, marks_of(heads)):
                 await done(excused=state.incomplete, upkeep=now)
                 progress.lacking = set()  # only the earlier snapshots that it is known to lack
+
+    def _revoked_heads(self) -> list[Head]:
+        """Return the newest heads of the revoked computers, also those that this computer's catalog has merged."""
+        heads = (head for head, _ in self._members.own_newest())
+        return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
+
+    def _unproven(self, heads: Sequence[Head]) -> list[Head]:
+        """Return those heads whose claims no target has had in full, so that only the members can list these."""
+        records = [record for record in self._registry.records.values() if not record.unasked]
+        proven = {mark for record in records for mark in (*record.heads, *record.inherited)}
+        return [head for head in heads if DeviceMark(head.device, head.sequence) not in proven]
 
     async def _fill_reserve(self, site: Site, store: TargetStore, prefix: str, *, is_first: bool = False) -> None:
         size = max(await store.size(), await self._segments.size_of(self._config.owner) if is_first else 0)
@@ -400,3 +438,10 @@ class TargetUpdater(Component):
                 return position
             if store.outage is not None:
                 raise store.outage
+
+
+def _inheritance_pending() -> BusyError:
+    return BusyError(
+        "The target must wait until the members have listed the files of your revoked computers.",
+        "Keep 'capsa up' running, or run 'capsa target sync' later.",
+    )

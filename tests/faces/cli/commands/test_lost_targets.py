@@ -7,10 +7,12 @@ import shutil
 import pytest
 
 import capsa
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.node.targets.update import TargetUpdater
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.test_target import Ann, files_of
 from tests.faces.cli.inprocess import run, run_well
-from tests.faces.cli.networks import start, until_alive
+from tests.faces.cli.networks import start, until, until_alive
 from tests.homes import stop_all
 
 
@@ -36,6 +38,20 @@ def ben(ann):
         stop_all(nodes[:1])
         (ann.folder / "card").write_text(run_well(home, "card").last["card"])
         yield nodes[1]
+    finally:
+        stop_all(nodes)
+
+
+@pytest.fixture
+def eve(ann, ben):
+    """A list of running nodes, at first only Eve's, which keeps nothing. She makes Ben's sleep no network outage."""
+    home, nodes = ann.folder / "eve", [start(ann.home)]
+    try:
+        run_well(home, "join", "--name", "Eve", stdin=ann("invite").last["invite"].encode())
+        nodes.append(start(home, capacity="0"))
+        until_alive(home, 3)
+        stop_all([nodes.pop(0)])
+        yield nodes
     finally:
         stop_all(nodes)
 
@@ -141,7 +157,78 @@ def test_a_disk_is_not_called_complete_before_a_member_has_accepted_the_computer
 def test_a_disk_is_not_called_complete_while_the_files_of_a_lost_computer_are_collected(ann, monkeypatch):
     ann.backup("--to", ann.usb)
     with monkeypatch.context() as patch:
-        patch.setattr("capsa.node.targets.keeper._INHERITANCE_SECONDS", 0)
+        patch.setattr("capsa.node.targets.update._INHERITANCE_SECONDS", 0)
         patch.setattr("capsa.node.copies.inheritance_search.InheritanceSearch.under_way", True)
         assert "must wait until the members have listed" in ann("target", "sync", code=1).stderr
     ann("target", "sync")
+
+
+@pytest.mark.gate
+def test_a_disk_is_not_called_complete_if_a_computer_is_revoked_during_its_update(ann, monkeypatch):
+    copy_all = TargetUpdater._copy_all
+
+    async def copy_and_hear_of_revocation(self, *arguments):
+        monkeypatch.setattr(self._members, "revoked_devices", lambda: frozenset([bytes(32)]))
+        return await copy_all(self, *arguments)
+
+    ann.backup("--to", ann.usb)
+    monkeypatch.setattr(TargetUpdater, "_copy_all", copy_and_hear_of_revocation)
+    assert "must wait until the members have listed" in ann("target", "sync", code=1).stderr
+
+
+def replace_while_ben_sleeps(ann, ben):
+    """Ann's files are only at Ben's, so her new computer cannot learn of them."""
+    ann.backup()
+    shutil.rmtree(ann.home)
+    ann("recover", ann.folder / "card", "--phrase-file", ann.folder / "words", "--no-passphrase", "--name", "laptop")
+    stop_all([ben])
+    ann("recover", "--replaces", "Ann")
+
+
+def wake_ben(ann, nodes):
+    nodes.append(start(ann.folder / "ben"))
+    until_alive(ann.folder / "ben", 2)
+
+
+@pytest.mark.full
+def test_a_disk_is_not_called_complete_while_a_sleeping_member_may_have_files_of_a_lost_computer(ann, ben, eve):
+    replace_while_ben_sleeps(ann, ben)
+    update = ann("target", "add", ann.usb, code=1).documents[1]["update"]
+    assert update["state"] == "failed" and "may lack files of your revoked computers: Ben has" in update["failure"]
+    assert not ann("target", "list").last["current"]
+    early = shutil.copytree(ann.usb, ann.folder / "disks" / "early")
+    wake_ben(ann, eve)
+    assert ann("target", "sync").last["update"]["state"] == "current"
+    stop_all(eve)
+    ann.recover(ann.usb)
+    assert ann.restored() == read(ann.docs)
+    assert "It lacks" in run(ann.folder / "other", *recovery_from(ann, early)).stderr
+
+
+def recovery_from(ann, disk):
+    return "recover", "--from", str(disk), "--phrase-file", str(ann.folder / "words"), "--no-passphrase"
+
+
+@pytest.mark.full
+def test_a_sleeping_member_is_not_awaited_for_the_catalog_that_a_disk_has_given_back(ann, ben, eve):
+    ann.backup("--to", ann.usb)
+    stop_all([ben])
+    ann.recover(ann.usb, "--replaces", "Ann", "--name", "laptop")
+    for _ in range(2):
+        assert ann("target", "sync").last["update"]["state"] == "current"
+    assert ann("target", "add", ann.disk("second")).last["update"]["state"] == "current"
+
+
+@pytest.mark.full
+def test_a_lost_member_is_not_awaited_but_the_disk_gets_his_files_when_he_returns(ann, ben, eve, monkeypatch):
+    replace_while_ben_sleeps(ann, ben)
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            "capsa.node.peers.liveness.status_of_holder",
+            lambda alive, **_: HolderStatus.PRESENT if alive else HolderStatus.LOST,
+        )
+        assert ann("target", "add", ann.usb).last["update"]["state"] == "current"
+        assert ann("target", "list").last["current"]
+    wake_ben(ann, eve)
+    eve.append(start(ann.home))
+    until(lambda: ann("target", "list").last["size"] > 200_000)
