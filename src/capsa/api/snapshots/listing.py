@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -125,26 +125,35 @@ async def _read_all(connection: HomeConnection) -> list[StoredSnapshot]:
 
 async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> list[Snapshot]:
     """Return all snapshots, or those that may show a `folder`, the oldest first."""
-    link, damaged = connection.link, set[str]()
+    link, damaged, without_listing = connection.link, set[str](), set[str]()
     found = [*await find_snapshots(connection), *await find_unreadable(connection)]
     found = [one for one in found if not folder or any(shows(one, key) for key in folder)]
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
         if summary.suspects_loss or summary.searching or any(one.record.lacking for one in found):
-            damaged = {one.id for one in (await grade_snapshots(link, await connection.contents(), found)).damaged}
+            grading = await grade_snapshots(link, await connection.contents(), found)
+            damaged, without_listing = {one.id for one in grading.damaged}, {one.id for one in grading.without_listing}
     listed = [replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found]
     for line in protecting(await ask_sole_targets(connection)):
         lacks = lacking_snapshots(connection, line, found)
         listed = [one if one.id in lacks else replace(one, lacking=0) for one in listed]
-    return sorted(await allow_for_targets(connection, listed), key=lambda one: (not one.imported, one.created))
+    listed = await allow_for_targets(connection, listed, without_listing)
+    return sorted(listed, key=lambda one: (not one.imported, one.created))
 
 
-async def allow_for_targets(connection: HomeConnection, snapshots: Sequence[Snapshot]) -> list[Snapshot]:
-    """Return these snapshots; a damaged one is `unchecked` instead while a target may have what it lacks."""
+async def allow_for_targets(
+    connection: HomeConnection, snapshots: Sequence[Snapshot], without_listing: Collection[str] = ()
+) -> list[Snapshot]:
+    """Return these snapshots; a damaged one is `unchecked` instead while a target may have what it lacks.
+
+    The targets that are present were already searched for an unreadable record, and for the ids `without_listing`.
+    """
     lines = await ask_targets(connection, look=True) if any(one.damaged for one in snapshots) else ()
 
     def judge(snapshot: Snapshot) -> Snapshot:
-        names = tuple(line.name for line in unchecked_targets(lines, [snapshot.id]))
+        was_searched = snapshot.unreadable or snapshot.id in without_listing
+        unread = [line for line in lines if not (was_searched and line.is_present)]
+        names = tuple(line.name for line in unchecked_targets(unread, [snapshot.id]))
         return replace(snapshot, damaged=False, unchecked=names) if snapshot.damaged and names else snapshot
 
     return [judge(one) for one in snapshots]

@@ -104,6 +104,11 @@ class Grading:
         """Return the snapshots that cannot be restored whole, whichever members are online."""
         return self._needed.select(self._damaged | self._needed.pages.lost)
 
+    @property
+    def without_listing(self) -> list[StoredSnapshot]:
+        """Return those of the `damaged` snapshots whose listing was read in vain."""
+        return self._needed.select(self._needed.pages.lost)
+
     def copies(self, *, despite_damage: bool = False, with_records: bool = True) -> dict[str, int]:
         """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`.
 
@@ -114,7 +119,7 @@ class Grading:
         short = [*self._short.items(), *(self._short_records.items() if with_records else ())]
         for copies, snapshots in sorted(short, reverse=True):
             found |= dict.fromkeys((one.id for one in self._needed.select(snapshots)), copies)
-        damaged = self._needed.select(self._needed.pages.lost) if despite_damage else self.damaged
+        damaged = self.without_listing if despite_damage else self.damaged
         return found | dict.fromkeys((one.id for one in damaged), DAMAGED)
 
 
