@@ -83,6 +83,12 @@ def test_a_seed_is_the_same_in_another_scratch_folder():
 
 
 @pytest.mark.full
+def test_a_seed_with_backups_to_a_target_is_the_same_each_time():
+    first, second = run_seeds([412375, 412375], jobs=1, workload=YEARS)
+    assert first.schedule == second.schedule, format_account(first)
+
+
+@pytest.mark.full
 def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revoked():
     acts = (Does.NIGHT, Does.LOSE, Does.RECOVER, Does.READ, Does.READ, Does.INVITE)
     live(*((20 * number, does, "home") for number, does in enumerate(acts)))
@@ -161,13 +167,16 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [412007, 412043, 412075, 412135, 412207],
+    [412007, 412043, 412075, 412135, 412207, 412243, 412275, 412483],
     ids=[
         "a lost computer's target is left behind",
         "an update begins before a lost computer's releases are known",
         "an update begins before a lost computer's claims are known",
         "an owner without friends is safe on the target",
         "only an absent target may have a rotten block",
+        "an old head arrives after a disk image has merged the later one from the target",
+        "a recovered computer stores a file whose content is only on the target",
+        "a target that is plugged in lacks a rotten listing, too",
     ],
 )
 def test_lives_with_a_target_end_well(seed):

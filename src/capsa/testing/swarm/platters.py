@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -64,17 +64,17 @@ class Platters:
                 segments[name] = segment if segment is not None and segment.file == file else _Segment(file)
                 self.payloads |= _read_on(segments[name], files.content(file))
         self._known[host.name] = host.disk, segments
-        return set[bytes]().union(*(segment.ids for segment in segments.values()), *self._in_bucket(host))
+        return self.in_objects(self._objects_of(host)).union(*(segment.ids for segment in segments.values()))
 
-    def _in_bucket(self, host: Host) -> Iterator[set[bytes]]:
-        """Yield the ids of the intact records of each object in a host's bucket."""
-        for data in self._objects_of(host).values():
+    def in_objects(self, objects: Mapping[str, bytes]) -> set[bytes]:
+        """Return the ids of the intact records in the objects of a bucket, or in the files of a drive."""
+        for data in objects.values():
             if data not in self._objects:
                 content, segment = Content(), _Segment(0)
                 content.mutable().extend(data)
                 self.payloads |= _read_on(segment, content)
                 self._objects[data] = segment.ids
-            yield self._objects[data]
+        return set[bytes]().union(*(self._objects[data] for data in objects.values()))
 
     def _objects_of(self, host: Host) -> dict[str, bytes]:
         return self.buckets[host.name].objects if host.name in self.buckets else {}

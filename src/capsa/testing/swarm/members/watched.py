@@ -14,6 +14,7 @@ from capsa.net.session import Handler, Session
 from capsa.node.app import Node
 from capsa.node.peer_stack import PeerStack
 from capsa.node.settings import NodeConfig
+from capsa.stores.targets.tier import NOWHERE
 from capsa.testing.world.members import Member
 
 
@@ -34,6 +35,12 @@ class WatchedNode(Node):
     def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return those blocks that its index does not have now; all before it has begun."""
         return [*blocks] if self.peers is None else self.peers.members._storage.segments._writing_index.missing(blocks)
+
+    def left_on_targets(self) -> set[bytes]:
+        """Return the blocks for which it relies on a target."""
+        table = None if self.peers is None else self.peers.members._storage.tier.places._connection
+        rows = () if table is None else table.execute("SELECT block FROM places WHERE target != ?", (NOWHERE,))
+        return {row[0] for row in rows}
 
     def sessions(self) -> Iterator[Session]:
         """Yield each open session with a node that this one takes for a member's, also those it counts no more."""

@@ -17,6 +17,7 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cast import Cast, now
 from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
 from capsa.testing.swarm.years.plans import Feature, Seen
+from capsa.testing.world.places import SimDrive
 
 
 class Acknowledged(Struct, frozen=True):
@@ -47,6 +48,8 @@ class Book:
         """All bytes that were ever stored, by their digests."""
         self.complete = list[Acknowledged]()
         self.losses = list[Loss]()
+        self.drive = SimDrive()
+        """The owner's target. It counts as one of the disks only for the blocks that a computer has left on it."""
         self.forgotten = set[str]()
         """The ids of the snapshots that a command began to forget."""
         self.ruled = set[str]()
@@ -195,7 +198,10 @@ class Book:
             return
         if self._rewriting:
             self._excuse_rewritten()
-        look = cast.look(home for home in cast.homes if home not in cast.lost)
+        disks = [cast.knowledge(home) for home in cast.homes if home not in cast.lost]
+        if relied_on := frozenset[bytes]().union(*(one.left_on_targets for one in disks)):
+            disks.append(Knowledge(relied_on & cast.platters.in_objects(self.drive.objects)))
+        look = cast.oracle.look(disks)
         for key in self.ledger.keys:
             self._excuse_superseded(look, key)
             self._excuse_unnoticed(look, key)

@@ -308,7 +308,7 @@ class Cast(Machines):
             records = [*map(BlockId, self.platters.records(host))]
             blocks = frozenset[bytes](records).difference(self._window.node(home).missing(records))
             heads = tuple(head for head in peers.members.gossip.heads() if head.owner == self.keys.owner)
-            self._known[home] = Knowledge(blocks, heads)
+            self._known[home] = Knowledge(blocks, heads, frozenset(self._window.node(home).left_on_targets()))
         return self._known.get(home, Knowledge())
 
     def look(self, homes: Iterable[str]) -> Look:

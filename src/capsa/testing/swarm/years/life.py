@@ -201,6 +201,7 @@ def live_years(plan: YearsPlan) -> Account:
         mock.patch("capsa.api.backup.pipeline._COPIES_S", QUICK.replicate),
         mock.patch("capsa.node.blocks.sender._REFUSED_SECONDS", QUICK.repair_after),
         mock.patch("capsa.api.copies.compaction._FREED_MIN", 0),  # else weekly compaction skips such small packs
+        mock.patch("capsa.api.targets.tasks.is_on_same_disk", mock.AsyncMock(return_value=False)),  # a real thread
     ):
 
         async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:

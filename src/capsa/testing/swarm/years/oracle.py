@@ -31,6 +31,8 @@ class Knowledge(Struct, frozen=True):
 
     blocks: frozenset[bytes] = frozenset()
     heads: tuple[Head, ...] = ()
+    left_on_targets: frozenset[bytes] = frozenset()
+    """The blocks that its node would read from a target, as after a recovery from one."""
 
 
 def id_of(record: SnapshotRecord) -> str:

@@ -50,7 +50,7 @@ class Targets:
         self._cast = cast
         self._book = book
         self._restores = restores
-        self._drive = SimDrive()
+        self._drive = book.drive
         self._copied: dict[str, Snapshot] = {}
         """The snapshots that a computer had made when it was told that the drive has everything, by their ids."""
         self._promises = list[_Promise]()
@@ -98,7 +98,8 @@ class Targets:
         """Keep a copy of the drive. The status has just said that these files and snapshots are safe on it."""
         digests = {one.key: one.digest for one in files}
         promise = _Promise(self._drive.copy(), snapshots, digests, may_have_more=True)
-        if not any((one.files, one.snapshots) == (digests, snapshots) for one in self._promises):
+        same_drives = (one for one in self._promises if one.drive.objects == promise.drive.objects)
+        if not any((one.files, one.snapshots) == (digests, snapshots) for one in same_drives):
             self._promises.append(promise)
 
     async def put_away(self) -> None:
