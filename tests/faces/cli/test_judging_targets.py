@@ -8,6 +8,7 @@ import re
 import shlex
 import shutil
 from contextlib import contextmanager
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -24,7 +25,9 @@ from capsa.api.targets import addresses
 from capsa.client.listings.pages import ListingPages
 from capsa.core.drill import Outcome
 from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
+from capsa.errors import DiskError, NotFoundError
 from capsa.faces.cli import main
+from capsa.node.targets.site import Site
 from tests.faces.cli.inprocess import Capsa, run_well
 from tests.faces.cli.networks import start, until_alive
 from tests.node.network import noise
@@ -208,6 +211,25 @@ def test_a_snapshot_whose_list_of_files_may_be_on_an_absent_target_is_not_damage
     assert (code, sums["damaged_snapshots"]) == (4, [])
     assert "plug in usb" in ann.stderr and "forget" not in ann.stderr
     assert ann("verify")[0] == 5
+
+
+@pytest.mark.parametrize(("has_read_error", "verdict"), [(False, (True, [])), (True, (False, ["usb"]))])
+def test_a_snapshot_is_damaged_once_the_target_was_searched_for_its_listing(ann, monkeypatch, has_read_error, verdict):
+    ann.back_up()
+    read = ListingPages.read.__func__
+
+    async def read_in_vain(cls, link, roots):
+        with pytest.raises(NotFoundError):
+            await link.fetch(bytes(32))
+        pages = await read(cls, link, roots)
+        pages.lost = pages.unreadable = (1 << len(roots)) - 1
+        return pages
+
+    monkeypatch.setattr(ListingPages, "read", classmethod(read_in_vain))
+    if has_read_error:
+        monkeypatch.setattr(Site, "_search", AsyncMock(side_effect=DiskError("The target cannot be read.")))
+    snapshot = ann.last("snapshots")[1]
+    assert (snapshot["damaged"], snapshot.get("unchecked", [])) == verdict
 
 
 def test_a_catalog_that_may_be_on_an_absent_target_is_not_lost(ann):

@@ -146,13 +146,13 @@ async def allow_for_targets(
 ) -> list[Snapshot]:
     """Return these snapshots; a damaged one is `unchecked` instead while a target may have what it lacks.
 
-    The targets that are present were already searched for an unreadable record, and for the ids `without_listing`.
+    The targets that can be read were already searched for an unreadable record, and for the ids `without_listing`.
     """
     lines = await ask_targets(connection, look=True) if any(one.damaged for one in snapshots) else ()
 
     def judge(snapshot: Snapshot) -> Snapshot:
         was_searched = snapshot.unreadable or snapshot.id in without_listing
-        unread = [line for line in lines if not (was_searched and line.is_present)]
+        unread = [line for line in lines if not was_searched or not line.is_present or line.has_read_error]
         names = tuple(line.name for line in unchecked_targets(unread, [snapshot.id]))
         return replace(snapshot, damaged=False, unchecked=names) if snapshot.damaged and names else snapshot
 

@@ -67,6 +67,8 @@ class TargetUpdate(Struct, frozen=True):
     """Whether it is a folder, not a bucket."""
     elsewhere: int = 0
     """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
+    may_lack_inherited: bool = False
+    """Whether a member who has been offline since a revocation may have further files of the revoked computer."""
 
 
 class ImportedTarget(Struct, frozen=True):
@@ -186,7 +188,8 @@ async def _update(
     if done.is_collection_due and may_delete is not None and await may_delete():
         with suppress(CapsaError):  # the next update tries again
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed
-    return outcome("current", done.copied, done.repaired, freed, elsewhere=done.elsewhere)
+    outcome = partial(outcome, elsewhere=done.elsewhere, may_lack_inherited=done.may_lack_inherited)
+    return outcome("current", done.copied, done.repaired, freed)
 
 
 async def note_shared_disks(connection: HomeConnection, source: Path) -> list[str]:

@@ -64,6 +64,10 @@ class TargetLine(Struct, frozen=True, array_like=True):
     """Why the last update did not finish, unless the target was simply absent."""
     lacks: SnapshotIds = ()
     """The earlier snapshots that it lacks all the same, because their content is only on other targets."""
+    may_lack_inherited: bool = False
+    """Whether a member who has not answered since a revocation may have further files of the revoked computer."""
+    has_read_error: bool = False
+    """Whether reading a block from it has failed since its last update."""
 
 
 class ListTargets(Message, frozen=True, array_like=True):
@@ -156,6 +160,8 @@ class TargetWork(Message, array_like=True, frozen=True):
     """How many of the `lacking` blocks are on other targets, which are absent."""
     complete_as_of: Count = 0
     """If a recovered state lacks blocks, the Unix time of the last one before it that lacked none."""
+    may_lack_inherited: bool = False
+    """As in `TargetLine`."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):

@@ -14,6 +14,7 @@ from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import moment, tell_since
 
 OVERDUE_DAYS: Final = 14
+ALL_KNOWN: Final = "all known files (an offline member may have more from your revoked computers)"
 _NAMED_MAX: Final = 3
 
 
@@ -71,7 +72,7 @@ def describe_target(line: TargetLine, lacks: Sequence[str], now: datetime) -> st
     """Say how far a target is, given the ids of the snapshots that it `lacks`."""
     as_of = f"as of {tell_since(now, moment(line.updated))}"
     parts = [
-        f"has everything, {as_of}"
+        f"has {ALL_KNOWN if line.may_lack_inherited else 'everything'}, {as_of}"
         if line.is_current and not lacks
         else f"has your files {as_of}"
         if line.updated

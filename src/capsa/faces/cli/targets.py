@@ -6,6 +6,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, cast
 
+from capsa.core.health.targets import ALL_KNOWN
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.output import Json, Screen, safe_line
 
@@ -47,8 +48,7 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
             facts += [f"{count_of(one.repaired, 'damaged block')} replaced"] * bool(one.repaired)
             facts += [f"{show_size(one.freed)} freed"] * bool(one.freed)
             unplug = " It can be unplugged." if one.is_disk and not one.same_disk else ""
-            what = "your files, but not all earlier snapshots" if one.elsewhere else "everything"
-            screen.say(safe_line(f"{one.name} has {what}: {', '.join(facts)}.{unplug}"))
+            screen.say(safe_line(f"{one.name} has {_what_it_has(one)}: {', '.join(facts)}.{unplug}"))
         elif one.state == "absent" and one.id not in wanted:
             screen.say(safe_line(f"{one.name} is not plugged in; it is updated when it is back."))
         else:
@@ -61,12 +61,17 @@ def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
         if one.state == "current":
             replaced = f"; {count_of(one.repaired, 'damaged block')} replaced" if one.repaired else ""
             same_disk = ", but is on the same disk as your files" if one.same_disk else ""
-            what = "your files, but not all earlier snapshots" if one.elsewhere else "everything"
-            screen.say(safe_line(f"{one.name} was checked and has {what}{same_disk}{replaced}."))
+            screen.say(safe_line(f"{one.name} was checked and has {_what_it_has(one)}{same_disk}{replaced}."))
         elif one.state == "absent":
             screen.say(safe_line(f"{one.name} is not plugged in, and was not checked."))
         else:
             screen.warn(f"{one.failure} {one.advice}".strip())
+
+
+def _what_it_has(update: TargetUpdate) -> str:
+    if update.elsewhere:
+        return "your files, but not all earlier snapshots"
+    return ALL_KNOWN if update.may_lack_inherited else "everything"
 
 
 def without_empty(fields: Json, *names: str) -> Json:

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import Done
@@ -41,6 +42,8 @@ class SearchProgress(Struct, frozen=True, array_like=True):
 
     revoked: frozenset[bytes] = frozenset()
     unasked: frozenset[bytes] = frozenset()
+    begun: int = 0
+    """When the search began, as a Unix time."""
 
 
 class InheritanceSearch(Component):
@@ -75,7 +78,12 @@ class InheritanceSearch(Component):
         return [node for node in self._members.others() if node in self._progress.unasked]
 
     def awaited(self) -> list[NodeId]:
-        """Return those of the `unasked` that do not count as lost, and so are expected to answer."""
+        """Return those of the `unasked` that do not count as lost, and so are expected to answer.
+
+        No node counts as lost while no other one answers, so the wait also ends by the clock.
+        """
+        if abs(self._clock.now() - self._progress.begun) > self._timing.repair_after:
+            return []
         statuses = self._peers.liveness.holders()
         return [node for node in self.unasked if statuses.get(node) is not HolderStatus.LOST]
 
@@ -123,7 +131,7 @@ class InheritanceSearch(Component):
         if self._is_outdated():
             await self._peers.gossiper.ask_all()  # a new home may not know all members yet
             nodes = frozenset((self._config.node, *self._members.others()))
-            self._progress = SearchProgress(self._members.revoked_devices(), nodes)
+            self._progress = SearchProgress(self._members.revoked_devices(), nodes, int(self._clock.now()))
         there = (self._config.node, *self._peers.links.within_reach())
         due = [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]
         self._asking = bool(due)
@@ -153,7 +161,7 @@ class InheritanceSearch(Component):
             if node in self._inheritance.silent:  # it has listed its claims, but not told which blocks it has
                 self._postpone(node)
                 continue
-            self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
+            self._progress = replace(self._progress, unasked=self._progress.unasked - {node})
             await self._save_value(_PROGRESS, self._progress)
 
     def _postpone(self, node: NodeId) -> None:

@@ -4,5 +4,5 @@ The `registry` has what is known of each target, and a `site` is the way to one.
 deletes from it, and `eviction` frees the home's disk of what it has. `recovery` takes in the owner's data from it, and
 `seeding` another member's. `other_stores` recovers from the data directory or the bucket of a node that is gone.
 
-May use, of the packages beside it: `blocks`, `copies`, `state`.
+May use, of the packages beside it: `blocks`, `copies`, `members`, `state`.
 """

@@ -123,12 +123,14 @@ class TargetKeeper(Component, TaskOwner):
             bin_days=record.bin_days,
             failure=record.failure,
             lacks=record.lacks,
+            may_lack_inherited=bool(self._inheritance_search.unasked and self._updater.unproven_heads()),
+            has_read_error=site.has_read_error,
         )
 
     def _is_current(self, record: TargetRecord) -> bool:
         """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.
 
-        A lost member who has returned may have listed claims that the target lacks.
+        A member who has answered since its last update may have listed claims that the target lacks.
         """
         if not record.updated or record.failure:
             return False
@@ -187,6 +189,7 @@ class TargetKeeper(Component, TaskOwner):
             raise
         finally:
             site.rests_until = loop_time() + _REST_SECONDS
+        site.has_read_error = False
         progress.is_collection_due = self._collector.is_due(site, progress)
         if progress.lacking:
             await self._note_failure(site.id, self._describe_lack(name, progress))
@@ -330,6 +333,7 @@ class TargetKeeper(Component, TaskOwner):
                 if (data := await self.site(record.id).read(block, short_id(self._config.node))) is not None:
                     return data
             except CapsaError as error:
+                self.site(record.id).has_read_error |= not isinstance(error, AbsentError)
                 unread += [_naming(error, record.name)] * (record.id in having)
         if unread:
             names = join([record.name for record in records if record.id in having])

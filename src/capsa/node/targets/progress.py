@@ -19,6 +19,7 @@ class Progress(Struct):
     as_of: int = 0
     elsewhere: set[BlockId] = set()
     complete_as_of: int = 0
+    may_lack_inherited: bool = False
     awaited: list[NodeId] = []
     """The members that may have claims of revoked computers which an update could not know."""
     is_finished: bool = False
@@ -37,4 +38,5 @@ class Progress(Struct):
             self.as_of,
             len(self.elsewhere),
             self.complete_as_of,
+            self.may_lack_inherited,
         )

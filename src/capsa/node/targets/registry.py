@@ -50,9 +50,9 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     """The last other addresses at which it was seen."""
     only_there: int = 0
     inherited: tuple[DeviceMark, ...] = ()
-    """The catalogs of the revoked computers when it was last called complete. `heads` lacks those that were merged."""
+    """The catalogs of revoked computers whose claims were all known at its last update; `heads` lacks merged ones."""
     unasked: tuple[bytes, ...] = ()
-    """The members that had not listed the claims of those computers then, but counted as lost."""
+    """The members that had not listed the claims of the revoked computers then."""
 
     def excuses(self, incomplete: Set[bytes], heads: tuple[DeviceMark, ...]) -> bool:
         """Whether incomplete parts concern only the snapshots that the target is known to lack."""

@@ -58,6 +58,7 @@ class Site(Component):
         self.address = address
         """Where it was seen last."""
         self.is_present = False
+        self.has_read_error = False
         self.rests_until = -math.inf
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
         self.evicted = 0

@@ -174,12 +174,13 @@ class TargetUpdater(Component):
             heads = await self._copy_all(site, store, copy, progress)
             if self._members.revoked_devices() != revoked:
                 raise _inheritance_pending()
-            inherited = self._revoked_heads()
-            unproven = [BlockId(head.digest) for head in self._unproven(inherited)]
+            unproven = self.unproven_heads() if unasked else []
+            inherited = [head for head in self._revoked_heads() if head not in unproven]
+            progress.may_lack_inherited = bool(unproven)
             if unproven and awaited:  # a head's digest stands for the parts that are not known
                 progress.awaited = awaited
-                progress.lacking.update(unproven)
-                copy.incomplete.update(unproven)
+                progress.lacking.update(BlockId(head.digest) for head in unproven)
+                copy.incomplete.update(head.digest for head in unproven)
             await self._check_catalog(store, heads)
             await store.flush()
             state = self._state_with(heads, copy)
@@ -196,7 +197,7 @@ class TargetUpdater(Component):
                 heads=marks_of(heads),
                 failure="",
                 inherited=marks_of(inherited),
-                unasked=tuple(unasked) if unproven else (),
+                unasked=tuple(unasked),
             )
             if not progress.lacking:
                 await done(lacks=(), excused=())
@@ -213,11 +214,12 @@ class TargetUpdater(Component):
         heads = (head for head, _ in self._members.own_newest())
         return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
 
-    def _unproven(self, heads: Sequence[Head]) -> list[Head]:
-        """Return those heads whose claims no target has had in full, so that only the members can list these."""
-        records = [record for record in self._registry.records.values() if not record.unasked]
-        proven = {mark for record in records for mark in (*record.heads, *record.inherited)}
-        return [head for head in heads if DeviceMark(head.device, head.sequence) not in proven]
+    def unproven_heads(self) -> list[Head]:
+        """Return the revoked heads whose claims no target has had in full, so that only the members can list these."""
+        proven = set[DeviceMark]()
+        for record in self._registry.records.values():
+            proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes only `heads`
+        return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
     async def _fill_reserve(self, site: Site, store: TargetStore, prefix: str, *, is_first: bool = False) -> None:
         size = max(await store.size(), await self._segments.size_of(self._config.owner) if is_first else 0)

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import shutil
+import time
 
 import pytest
 
 import capsa
+from capsa.api.runtime import SystemClock
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.node.targets.update import TargetUpdater
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_target import Ann, files_of
+from tests.faces.cli.commands.test_target import DAY, Ann, files_of
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until, until_alive
 from tests.homes import stop_all
@@ -185,9 +187,10 @@ def replace_while_ben_sleeps(ann, ben):
     ann("recover", "--replaces", "Ann")
 
 
-def wake_ben(ann, nodes):
+def wake_ben_and_ann(ann, nodes):
     nodes.append(start(ann.folder / "ben"))
     until_alive(ann.folder / "ben", 2)
+    nodes.append(start(ann.home))
 
 
 @pytest.mark.full
@@ -197,8 +200,9 @@ def test_a_disk_is_not_called_complete_while_a_sleeping_member_may_have_files_of
     assert update["state"] == "failed" and "may lack files of your revoked computers: Ben has" in update["failure"]
     assert not ann("target", "list").last["current"]
     early = shutil.copytree(ann.usb, ann.folder / "disks" / "early")
-    wake_ben(ann, eve)
-    assert ann("target", "sync").last["update"]["state"] == "current"
+    wake_ben_and_ann(ann, eve)
+    until(lambda: run(ann.home, "target", "sync").code == 0)
+    assert ann("target", "list").last["sentence"].startswith("has everything")
     stop_all(eve)
     ann.recover(ann.usb)
     assert ann.restored() == read(ann.docs)
@@ -229,6 +233,16 @@ def test_a_lost_member_is_not_awaited_but_the_disk_gets_his_files_when_he_return
         )
         assert ann("target", "add", ann.usb).last["update"]["state"] == "current"
         assert ann("target", "list").last["current"]
-    wake_ben(ann, eve)
-    eve.append(start(ann.home))
+    wake_ben_and_ann(ann, eve)
     until(lambda: ann("target", "list").last["size"] > 200_000)
+
+
+@pytest.mark.full
+def test_updates_succeed_with_a_reservation_if_no_member_ever_answers_again(ann, ben, eve, monkeypatch):
+    replace_while_ben_sleeps(ann, ben)
+    stop_all(eve)
+    ann("target", "add", ann.usb, code=1)
+    monkeypatch.setattr(SystemClock, "now", lambda self: time.time() + DAY)
+    for _ in range(2):
+        assert ann("target", "sync").last["update"]["may_lack_inherited"]
+        assert "an offline member may have more" in ann("target", "list").last["sentence"]
