@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import Done
@@ -31,6 +30,7 @@ from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _PROGRESS: Final = "inherited"
+_BEGINNING: Final = "inherited since"
 _PROGRESS_SIZE_MAX: Final = 4 * 1024 * 1024
 _POLL_SECONDS: Final = 0.25
 _MEMBER_SECONDS: Final = 3600.0
@@ -42,8 +42,12 @@ class SearchProgress(Struct, frozen=True, array_like=True):
 
     revoked: frozenset[bytes] = frozenset()
     unasked: frozenset[bytes] = frozenset()
-    begun: int = 0
-    """When the search began, as a Unix time."""
+
+
+class _Beginning(Struct, frozen=True, array_like=True):
+    """When the last search began, as a Unix time."""
+
+    time: int = 0
 
 
 class InheritanceSearch(Component):
@@ -61,6 +65,7 @@ class InheritanceSearch(Component):
         failure = "counting the files of revoked computers postponed"
         self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure=failure)
         self._progress = SearchProgress()
+        self._beginning = _Beginning()
         self._asking = False
         self._failures = Counter[NodeId]()
         self._failed = Refusals(self._timing.replicate)
@@ -82,7 +87,7 @@ class InheritanceSearch(Component):
 
         No node counts as lost while no other one answers, so the wait also ends by the clock.
         """
-        if abs(self._clock.now() - self._progress.begun) > self._timing.repair_after:
+        if abs(self._clock.now() - self._beginning.time) > self._timing.repair_after:
             return []
         statuses = self._peers.liveness.holders()
         return [node for node in self.unasked if statuses.get(node) is not HolderStatus.LOST]
@@ -107,6 +112,7 @@ class InheritanceSearch(Component):
         self._progress = (
             await self._load_value(_PROGRESS, SearchProgress, size_max=_PROGRESS_SIZE_MAX) or SearchProgress()
         )
+        self._beginning = await self._load_value(_BEGINNING, _Beginning, size_max=_PROGRESS_SIZE_MAX) or _Beginning()
         self._asking = bool(self._progress.unasked)  # until it is known which of them answer
 
     async def run(self) -> None:
@@ -131,7 +137,8 @@ class InheritanceSearch(Component):
         if self._is_outdated():
             await self._peers.gossiper.ask_all()  # a new home may not know all members yet
             nodes = frozenset((self._config.node, *self._members.others()))
-            self._progress = SearchProgress(self._members.revoked_devices(), nodes, int(self._clock.now()))
+            self._progress = SearchProgress(self._members.revoked_devices(), nodes)
+            self._beginning = _Beginning(int(self._clock.now()))
         there = (self._config.node, *self._peers.links.within_reach())
         due = [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]
         self._asking = bool(due)
@@ -161,7 +168,8 @@ class InheritanceSearch(Component):
             if node in self._inheritance.silent:  # it has listed its claims, but not told which blocks it has
                 self._postpone(node)
                 continue
-            self._progress = replace(self._progress, unasked=self._progress.unasked - {node})
+            self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
+            await self._save_value(_BEGINNING, self._beginning)
             await self._save_value(_PROGRESS, self._progress)
 
     def _postpone(self, node: NodeId) -> None:
