@@ -76,6 +76,9 @@ class Auditor(Component):
         self._rule: CopyRule | None = None
         """The rule by which all parts are counted."""
         self._renewing = asyncio.Lock()
+        self._comparing_rules = asyncio.Lock()
+        self._has_new_rule = False
+        """Whether the last comparison with the stored rule found a difference. Each start of the node makes one."""
         self._gone = set[tuple[NodeId, HolderStatus]]()
         self._recounted = asyncio.Event()
         self._met: set[NodeId] = set()
@@ -152,7 +155,10 @@ class Auditor(Component):
         async with self._renewing:
             while (rule := self._storage.copy_rule(self._config.owner)) != self._rule:
                 self._rule = None
-                if (digests := await self._on_disk(self._copies.begin_rule, rule)) is not None:
+                async with self._comparing_rules:
+                    digests = await self._on_disk(self._copies.begin_rule, rule)
+                    self._has_new_rule = digests is not None
+                if digests is not None:
                     for some in batched(digests, _RENEWED_AT_ONCE):
                         loaded = filter(None, [await self._storage.readable_part(digest) for digest in some])
                         await self._on_disk(self._copies.renew, [*map(rule.apply, loaded)], self._liveness.holders())
@@ -187,7 +193,8 @@ class Auditor(Component):
         if not self._long_absent() <= self._gone:
             self._recounted.clear()
             await wait_at_most(self._timing.hedge, self._recounted)
-        return self._long_absent() <= self._gone and not self._renewing.locked()
+        async with self._comparing_rules:
+            return self._long_absent() <= self._gone and not (self._has_new_rule and self._renewing.locked())
 
     def _long_absent(self) -> set[tuple[NodeId, HolderStatus]]:
         return {(node, status) for node, status in self._liveness.holders().items() if status in LONG_ABSENT}

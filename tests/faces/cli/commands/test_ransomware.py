@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 import time
@@ -10,6 +11,7 @@ from datetime import UTC, datetime
 import pytest
 
 import capsa
+from capsa.node.copies.audit import Auditor
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until, until_alive
 from tests.homes import stop_all
@@ -116,6 +118,22 @@ def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_meant(alone, tmp_pat
     with capsa.Client(alone.home) as client:
         assert client.meant() == 0  # the former name, which calls `acknowledge`
     assert not is_reported()
+
+
+@pytest.mark.gate
+def test_a_mass_removal_is_reported_while_the_node_is_still_starting(alone, tmp_path, monkeypatch):
+    catch_up = Auditor.catch_up
+
+    async def catch_up_during_the_start(auditor):
+        await auditor.follow_rule()
+        auditor._rule = None
+        return (await asyncio.gather(auditor.follow_rule(), catch_up(auditor)))[1]
+
+    fill(tmp_path / "docs")
+    alone("put", "-r", str(tmp_path / "docs"))
+    alone("rm", "-r", "docs")
+    monkeypatch.setattr(Auditor, "catch_up", catch_up_during_the_start)
+    assert "files were removed or changed" in " ".join(alone("status")[1][0]["reasons"])
 
 
 class Locked:
