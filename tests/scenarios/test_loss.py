@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import NotFoundError, UnreachableError
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.members.membership import Members
 from capsa.testing.world.faults import FOREVER, Faults, Operation
 from capsa.testing.world.inspection import holdings, lose_disk, lose_store
 from capsa.testing.world.members import TIMING, Circle, SimulatedClient
@@ -104,6 +106,34 @@ def test_a_holder_that_lost_its_disk_takes_its_share_back(seed: int) -> None:
         assert await holdings(circle, "ben") == before
 
     simulate(main, seed)
+
+
+@pytest.mark.gate
+def test_an_empty_node_fetches_only_its_share_although_it_learns_of_the_others_late(monkeypatch):
+    absorb, fetch_into, fetched = Members.absorb, Fetcher.fetch_into, set()
+
+    async def absorb_late(members, sync):
+        await asyncio.sleep(10 if sync.records and not members.others() else 0)
+        return await absorb(members, sync)
+
+    async def note_fetched(fetcher, store, blocks, **options):
+        fetched.update(block for block, _ in blocks)
+        return await fetch_into(fetcher, store, blocks, **options)
+
+    async def main(world: World) -> None:
+        circle = Circle(world, NAMES[:4], copies=2)
+        await circle.gather()
+        await circle.put("ann", some_files(world))
+        await circle.cut_power("ben")
+        share = {block for _, block in await holdings(circle, "ben")}
+        lose_disk(world, circle.host("ben"))
+        monkeypatch.setattr(Members, "absorb", absorb_late)
+        monkeypatch.setattr(Fetcher, "fetch_into", note_fetched)
+        circle.start("ben")
+        await asyncio.sleep(120)
+        assert fetched and fetched <= share
+
+    simulate(main, 0)
 
 
 @pytest.mark.full

@@ -127,28 +127,32 @@ class Gossiper(Component):
         await self.catch_up()
         answered: set[NodeId] = set()
         in_turn = asyncio.Semaphore(_ASKED_AT_ONCE)
+
+        async def hear_in_turn(node: NodeId) -> bool:
+            async with in_turn:
+                return await self.hear_out(node)
+
         while asked := set(self._links.within_reach()) - answered:
-            heard = await concurrently(self._hear_out(node, in_turn) for node in asked)
+            heard = await concurrently(map(hear_in_turn, asked))
             there = set(compress(asked, heard))
             if not there:
                 break
             answered |= there
         return answered
 
-    async def _hear_out(self, node: NodeId, in_turn: asyncio.Semaphore) -> bool:
+    async def hear_out(self, node: NodeId) -> bool:
         """Take in all lists of a node; return whether it answered."""
-        async with in_turn:
-            try:
-                session = self._pool.sessions.get(node) or await self._links.session(node)
-            except CapsaError:
+        try:
+            session = self._pool.sessions.get(node) or await self._links.session(node)
+        except CapsaError:
+            return False
+        for _ in range(_HEARING_ROUNDS):
+            learned = await self._exchange(session)
+            if learned is None:
                 return False
-            for _ in range(_HEARING_ROUNDS):
-                learned = await self._exchange(session)
-                if learned is None:
-                    return False
-                if not learned:
-                    break
-            return True
+            if not learned:
+                break
+        return True
 
     async def ask_for_own_heads(self) -> tuple[set[NodeId], set[Head]]:
         """Return the nodes that answer, and the heads of this home's owner that they send. Nothing is learnt."""

@@ -54,6 +54,7 @@ class Refiller(Component):
         self._store = context.storage.store
         self._members = peers.members
         self._links = peers.links
+        self._gossiper = peers.gossiper
         self._placement = replication.placement
         self._fetcher = replication.fetcher
         self._pause = replication.pause
@@ -223,6 +224,8 @@ class Refiller(Component):
         """
         whole = True
         await self._pause.wait_until_resumed()
+        if not await self._gossiper.hear_out(node):  # a new node that knows no other would take all blocks as its share
+            return False
         try:
             session = await self._links.session(node)
             known = set(await self._store.parts()) - await self._claim_recovery.uncounted()
