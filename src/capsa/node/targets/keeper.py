@@ -67,7 +67,7 @@ class TargetKeeper(Component, TaskOwner):
         self._members = peers.members
         self._pause = replication.pause
         self._inheritance_search = replication.inheritance_search
-        self.recovery = TargetRecovery(context, peers, replication.releases, registry)
+        self.recovery = TargetRecovery(context, peers, replication, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery)
         self._collector = TargetCollector(context, peers, registry, self._updater)

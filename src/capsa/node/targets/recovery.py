@@ -21,7 +21,7 @@ from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import TargetState
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.releases import PendingReleases
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
@@ -63,14 +63,15 @@ class TargetRecovery(Component):
     """Reads other stores into this home."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, releases: PendingReleases, registry: TargetRegistry
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, registry: TargetRegistry
     ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._secrets = peers.secrets
-        self._releases = releases
+        self._releases = replication.releases
+        self._inheritance = replication.inheritance
         self._registry = registry
 
     async def recover(self, site: Site, progress: Progress) -> None:
@@ -144,6 +145,8 @@ class TargetRecovery(Component):
             if blocks:
                 await self._take_blocks(store, part, blocks, progress, target)
                 await self._storage.store.claim(part)
+                if self._members.is_inherited(part):  # the search for these may have ended before
+                    await self._inheritance.take(part)
                 progress.lacking.update(await self._storage.store.missing(list(blocks)))
 
     async def take_released(self, store: StoreWithReleases, digests: Sequence[bytes], progress: Progress) -> None:

@@ -246,3 +246,20 @@ def test_updates_succeed_with_a_reservation_if_no_member_ever_answers_again(ann,
     for _ in range(2):
         assert ann("target", "sync").last["update"]["may_lack_inherited"]
         assert "an offline member may have more" in ann("target", "list").last["sentence"]
+
+
+@pytest.mark.full
+def test_files_that_only_the_disk_of_a_replaced_computer_had_get_their_copies(ann, ben):
+    ann("target", "add", ann.usb)
+    stop_all([ben])
+    ann.backup(code=4)
+    shutil.rmtree(ann.home)
+    awake = start(home := ann.folder / "ben")
+    try:
+        (card := ann.folder / "card").write_text(run_well(home, "card").last["card"])
+        ann("recover", card, "--phrase-file", ann.folder / "words", "--no-passphrase", "--replaces", "Ann")
+        ann("target", "add", ann.usb)
+        ann("repair")
+        assert "Your 2 files are safe at Ben's" in ann("status").last["files"]["sentence"]
+    finally:
+        stop_all([awake])
