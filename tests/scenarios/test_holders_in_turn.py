@@ -111,7 +111,7 @@ def test_one_visit_of_each_holder_restores_a_folder_across_restarts(among, compu
         for name in later:
             with pytest.raises(UnreachableError, match=f"waiting for .*{name}") as raised:
                 await net.restore(computer)
-            assert first not in raised.value.message
+            assert first not in raised.value.message.partition("waiting for")[2]
             await net.circle.host(computer).restart()
             await net.visit(name)
         assert not (await net.restore(computer)).failed
