@@ -34,6 +34,12 @@ def test_a_state_is_frozen():
     assert open_state(SEALED, KEY, NAME) == STATE and "sss" not in repr(STATE)
 
 
+def test_the_unasked_members_of_a_state_are_a_reason_for_a_new_one():
+    state = replace(STATE, unasked=(b"n" * 32,))
+    assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
+    assert state.digest != STATE.digest
+
+
 @pytest.mark.parametrize(
     ("sealed", "key", "name"),
     [(b"", KEY, NAME), (SEALED[:-1], KEY, NAME), (SEALED, bytes(32), NAME), (SEALED, KEY, replace(NAME, number=8))],

@@ -55,6 +55,8 @@ class Target(Struct, frozen=True):
     """All that in words."""
     lacks: tuple[str, ...] | None = None
     """The short ids of this computer's snapshots that it does not have; None while the keys are locked."""
+    may_lack_inherited: bool = False
+    """Whether an offline member may have further files of revoked computers, which `current` does not count."""
 
     @classmethod
     def of_other(cls, other: OtherTarget) -> Target:
@@ -126,6 +128,7 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
                 line.failure,
                 describe_target(line, lacks or (), now),
                 lacks,
+                line.may_lack_inherited,
             )
         )
     return targets

@@ -12,6 +12,7 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from capsa.core.encoding import decode, encode
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
@@ -39,6 +40,8 @@ class TargetState(Struct, frozen=True, array_like=True):
     Both name the digest of a revoked computer's head in place of its parts, if these may not all have been known."""
     releases: tuple[bytes, ...]
     """Signed releases of claims in the `parts` whose blocks were not copied. The store gets them after this state."""
+    unasked: tuple[bytes, ...] = ()
+    """The members that may have further claim parts of revoked computers, which the target then lacks."""
 
     def __repr__(self) -> str:
         return f"TargetState(heads={len(self.heads)})"
@@ -46,7 +49,8 @@ class TargetState(Struct, frozen=True, array_like=True):
     @property
     def digest(self) -> bytes:
         """Return a hash of what is a reason for a new state. Node records change too often for that."""
-        return blake3(encode((self.statements, self.heads, self.secrets, self.parts, self.incomplete))).digest(16)
+        reasons = (self.statements, self.heads, self.secrets, self.parts, self.incomplete, *self.unasked)
+        return blake3(encode(reasons)).digest(16)
 
 
 def state_key(keys: OwnerKeys) -> bytes:
@@ -56,7 +60,8 @@ def state_key(keys: OwnerKeys) -> bytes:
 
 def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
     """Return the bytes to store under a name; `nonce` is random."""
-    return nonce + AESGCM(key).encrypt(nonce, encode(state), _associated(name))
+    fields = astuple(state) if state.unasked else astuple(state)[:-1]
+    return nonce + AESGCM(key).encrypt(nonce, encode(fields), _associated(name))
 
 
 def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:
@@ -65,7 +70,7 @@ def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:
         plain = AESGCM(key).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _associated(name))
     except (InvalidTag, ValueError):
         raise IntegrityError(f"The file {name} is damaged.") from None
-    return decode(TargetState, plain, size_max=STATE_SIZE_MAX, grows=True)
+    return decode(TargetState, plain, size_max=STATE_SIZE_MAX, grows=True, grown=True)
 
 
 def _associated(name: StateName) -> bytes:

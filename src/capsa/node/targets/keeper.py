@@ -123,9 +123,14 @@ class TargetKeeper(Component, TaskOwner):
             bin_days=record.bin_days,
             failure=record.failure,
             lacks=record.lacks,
-            may_lack_inherited=bool(self._inheritance_search.unasked and self._updater.unproven_heads()),
+            may_lack_inherited=self._may_lack_inherited(record),
             has_read_error=site.has_read_error,
         )
+
+    def _may_lack_inherited(self, record: TargetRecord) -> bool:
+        if not self._inheritance_search.unasked:
+            return False
+        return record.was_in_doubt or bool(self._updater.unproven_heads([record]))
 
     def _is_current(self, record: TargetRecord) -> bool:
         """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.

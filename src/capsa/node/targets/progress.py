@@ -22,6 +22,8 @@ class Progress(Struct):
     may_lack_inherited: bool = False
     awaited: list[NodeId] = []
     """The members that may have claims of revoked computers which an update could not know."""
+    unasked: set[bytes] = set()
+    """The `unasked` of the states that a recovery has taken in."""
     is_finished: bool = False
     """Whether an update has left nothing out."""
     was_ahead: bool = False

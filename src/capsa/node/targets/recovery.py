@@ -82,8 +82,11 @@ class TargetRecovery(Component):
                 await store.compare()
                 heads += await self.take_in(site, store, states, progress)
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
+        progress.may_lack_inherited = bool(unasked := tuple(sorted(progress.unasked)))
         if not progress.lacking and not self._registry.get(site.id).updated:
-            await self._registry.change(site.id, updated=progress.as_of, heads=marks_of(heads))
+            await self._registry.change(
+                site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, was_in_doubt=bool(unasked)
+            )
 
     async def take_in(
         self, site: Site, store: StoreWithReleases, states: Sequence[StateName], progress: Progress
@@ -97,6 +100,7 @@ class TargetRecovery(Component):
         await self._take_old_heads(site, [one for one in states if one <= name])
         await self.learn(state)
         progress.as_of = max(progress.as_of, name.time)
+        progress.unasked.update(state.unasked)
         if state.incomplete and (complete := await read_complete_state(site.requests, states, self._registry.key)):
             progress.complete_as_of = min(progress.complete_as_of or complete[0].time, complete[0].time)
         return [Head.parse(signed, self._config.network) for signed in state.heads]

@@ -10,6 +10,7 @@ import pytest
 import capsa
 from capsa.api.runtime import SystemClock
 from capsa.core.copies.holder_status import HolderStatus
+from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.targets.update import TargetUpdater
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.test_target import DAY, Ann, files_of
@@ -245,7 +246,43 @@ def test_updates_succeed_with_a_reservation_if_no_member_ever_answers_again(ann,
     monkeypatch.setattr(SystemClock, "now", lambda self: time.time() + DAY)
     for _ in range(2):
         assert ann("target", "sync").last["update"]["may_lack_inherited"]
-        assert "an offline member may have more" in ann("target", "list").last["sentence"]
+        listed = ann("target", "list").last
+        assert listed["may_lack_inherited"] and "an offline member may have more" in listed["sentence"]
+
+
+def update_with_a_reservation(ann, ben, monkeypatch):
+    replace_while_ben_sleeps(ann, ben)
+    monkeypatch.setattr(InheritanceSearch, "awaited", lambda self: [])
+    assert ann("target", "add", ann.usb).last["update"]["may_lack_inherited"]
+
+
+def assert_reservation_stays(ann):
+    """A command also fails if the lost computer's catalog cannot be read, so only its result is looked at."""
+    for _ in range(2):
+        listed = run(ann.home, "target", "list").documents[0]
+        assert listed["may_lack_inherited"] and "has everything" not in listed["sentence"]
+        assert run(ann.home, "target", "sync").documents[0]["update"]["may_lack_inherited"]
+
+
+@pytest.mark.full
+def test_the_reservation_survives_a_recovery_from_the_disk_alone(ann, ben, eve, monkeypatch):
+    update_with_a_reservation(ann, ben, monkeypatch)
+    stop_all(eve)
+    assert "may have further files of your revoked" in ann.recover(ann.usb, code=5).stderr
+    assert_reservation_stays(ann)
+
+
+@pytest.mark.full
+def test_the_reservation_of_a_second_replacement_ends_when_the_member_answers(ann, ben, eve, monkeypatch):
+    update_with_a_reservation(ann, ben, monkeypatch)
+    ann.recover(ann.usb, "--replaces", "laptop", code=5)
+    assert_reservation_stays(ann)
+    wake_ben_and_ann(ann, eve)
+    until(lambda: run(ann.home, "target", "sync").code == 0)
+    assert ann("target", "list").last["sentence"].startswith("has everything")
+    stop_all(eve)
+    assert "may have further files" not in ann.recover(ann.usb).stderr
+    assert ann.restored() == read(ann.docs)
 
 
 @pytest.mark.full
