@@ -12,9 +12,8 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec import Struct
-from msgspec.structs import astuple
 
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode, encode, without_added
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
 from capsa.core.targets.layout import StateName
 from capsa.errors import IntegrityError
@@ -60,8 +59,7 @@ def state_key(keys: OwnerKeys) -> bytes:
 
 def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
     """Return the bytes to store under a name; `nonce` is random."""
-    fields = astuple(state) if state.unasked else astuple(state)[:-1]
-    return nonce + AESGCM(key).encrypt(nonce, encode(fields), _associated(name))
+    return nonce + AESGCM(key).encrypt(nonce, encode(without_added(state, 1)), _associated(name))
 
 
 def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:

@@ -128,9 +128,8 @@ class TargetKeeper(Component, TaskOwner):
         )
 
     def _may_lack_inherited(self, record: TargetRecord) -> bool:
-        if not self._inheritance_search.unasked:
-            return False
-        return record.was_in_doubt or bool(self._updater.unproven_heads([record]))
+        search = self._inheritance_search
+        return bool(search.suspected or (search.unasked and self._updater.unproven_heads([record])))
 
     def _is_current(self, record: TargetRecord) -> bool:
         """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.

@@ -53,8 +53,6 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     """The catalogs of revoked computers whose claims were all known at its last update; `heads` lacks merged ones."""
     unasked: tuple[bytes, ...] = ()
     """The members that had not listed the claims of the revoked computers then."""
-    was_in_doubt: bool = False
-    """Whether this computer was recovered from a state with unasked members. It may not know the revoked heads."""
 
     def excuses(self, incomplete: Set[bytes], heads: tuple[DeviceMark, ...]) -> bool:
         """Whether incomplete parts concern only the snapshots that the target is known to lack."""

@@ -161,6 +161,7 @@ class TargetUpdater(Component):
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
             await self._take_in_others(site, prefix)
+            suspected = self._inheritance_search.suspected  # the states that were taken in may have named some
             await self._fill_reserve(site, store, prefix, is_first=not states)
             if check:
                 await self.scrub(store, 0, None)
@@ -176,13 +177,14 @@ class TargetUpdater(Component):
                 raise _inheritance_pending()
             unproven = self.unproven_heads(self._registry.records.values()) if unasked else []
             inherited = [head for head in self._revoked_heads() if head not in unproven]
-            progress.may_lack_inherited = bool(unproven or (unasked and record.was_in_doubt))
+            progress.may_lack_inherited = bool(unproven or suspected)
             if unproven and awaited:  # a head's digest stands for the parts that are not known
                 progress.awaited = awaited
                 progress.lacking.update(BlockId(head.digest) for head in unproven)
                 copy.incomplete.update(head.digest for head in unproven)
             await self._check_catalog(store, heads)
             await store.flush()
+            unasked = sorted({*unasked, *suspected})
             state = self._state_with(heads, copy, unasked if progress.may_lack_inherited else ())
             if newest is not None and newest.digest == state.digest:
                 name = states[-1]
@@ -383,7 +385,7 @@ class TargetUpdater(Component):
 
     # --- the state
 
-    def _state_with(self, heads: Sequence[Head], copy: _Copy, unasked: Collection[bytes]) -> TargetState:
+    def _state_with(self, heads: Sequence[Head], copy: _Copy, unasked: Sequence[bytes]) -> TargetState:
         gossip = self._members.gossip
         return TargetState(
             self._members.founding,
@@ -394,7 +396,7 @@ class TargetUpdater(Component):
             tuple(sorted(copy.whole | copy.incomplete)),
             tuple(sorted(copy.incomplete)),
             tuple(sorted(copy.releases)),
-            tuple(sorted(unasked)),
+            tuple(unasked),
         )
 
     async def _write_state(self, site: Site, store: TargetStore, state: TargetState, name: StateName) -> None:

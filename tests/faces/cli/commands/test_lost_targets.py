@@ -270,6 +270,18 @@ def test_the_reservation_survives_a_recovery_from_the_disk_alone(ann, ben, eve, 
     stop_all(eve)
     assert "may have further files of your revoked" in ann.recover(ann.usb, code=5).stderr
     assert_reservation_stays(ann)
+    run(ann.home, "target", "remove", str(ann.usb), "--force")
+    for disk in (ann.disk("second"), ann.usb):
+        assert run(ann.home, "target", "add", str(disk)).documents[1]["update"]["may_lack_inherited"]
+
+
+@pytest.mark.full
+def test_a_disk_whose_update_waited_for_a_member_has_a_reservation_after_a_recovery(ann, ben, eve):
+    replace_while_ben_sleeps(ann, ben)
+    ann("target", "add", ann.usb, code=1)
+    stop_all(eve)
+    ann.recover(ann.usb, code=5)
+    assert_reservation_stays(ann)
 
 
 @pytest.mark.full
