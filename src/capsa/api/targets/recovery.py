@@ -52,8 +52,6 @@ class TargetSource:
                 f"Its last complete update was on {show_moment(done.complete_as_of)}. To get the files of that time,"
                 f" run 'capsa bin restore --at {when}', then 'capsa restore FOLDER --at {when} -o DIR'."
             )
-        if done.may_lack_inherited:
-            notes.append("A member who was offline then may have further files of your revoked computers.")
         return notes
 
 

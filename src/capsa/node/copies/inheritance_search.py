@@ -6,7 +6,7 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator
 from typing import Final
 
 from msgspec import Struct
@@ -31,7 +31,6 @@ from capsa.runtime import loop_time
 _log = logging.getLogger(__name__)
 _PROGRESS: Final = "inherited"
 _BEGINNING: Final = "inherited since"
-_SUSPECTED: Final = "inherited elsewhere"
 _PROGRESS_SIZE_MAX: Final = 4 * 1024 * 1024
 _POLL_SECONDS: Final = 0.25
 _MEMBER_SECONDS: Final = 3600.0
@@ -51,12 +50,6 @@ class _Beginning(Struct, frozen=True, array_like=True):
     time: int = 0
 
 
-class _Suspected(Struct, frozen=True, array_like=True):
-    """The nodes of `InheritanceSearch.suspected`."""
-
-    nodes: frozenset[bytes] = frozenset()
-
-
 class InheritanceSearch(Component):
     """Asks the members that answer at once, and the others when they are back."""
 
@@ -73,7 +66,6 @@ class InheritanceSearch(Component):
         self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure=failure)
         self._progress = SearchProgress()
         self._beginning = _Beginning()
-        self._suspected = _Suspected()
         self._asking = False
         self._failures = Counter[NodeId]()
         self._failed = Refusals(self._timing.replicate)
@@ -89,24 +81,6 @@ class InheritanceSearch(Component):
     def unasked(self) -> list[NodeId]:
         """Return the members that may have parts which are not counted here."""
         return [node for node in self._members.others() if node in self._progress.unasked]
-
-    @property
-    def suspected(self) -> list[NodeId]:
-        """Return the members that a target's state has named as unasked, and that have not answered since.
-
-        They may have parts of a revoked computer whose head this computer has never seen.
-        """
-        return [node for node in self._members.others() if node in self._suspected.nodes]
-
-    async def suspect(self, nodes: Collection[bytes]) -> None:
-        """Note the members that another computer of the owner could not ask, unless they have answered here."""
-        unanswered = {node for node in nodes if node in self._progress.unasked or self._is_outdated()}
-        await self._change_suspected(self._suspected.nodes | unanswered)
-
-    async def _change_suspected(self, nodes: frozenset[bytes]) -> None:
-        if nodes != self._suspected.nodes:
-            self._suspected = _Suspected(nodes)
-            await self._save_value(_SUSPECTED, self._suspected)
 
     def awaited(self) -> list[NodeId]:
         """Return those of the `unasked` that do not count as lost, and so are expected to answer.
@@ -139,7 +113,6 @@ class InheritanceSearch(Component):
             await self._load_value(_PROGRESS, SearchProgress, size_max=_PROGRESS_SIZE_MAX) or SearchProgress()
         )
         self._beginning = await self._load_value(_BEGINNING, _Beginning, size_max=_PROGRESS_SIZE_MAX) or _Beginning()
-        self._suspected = await self._load_value(_SUSPECTED, _Suspected, size_max=_PROGRESS_SIZE_MAX) or _Suspected()
         self._asking = bool(self._progress.unasked)  # until it is known which of them answer
 
     async def run(self) -> None:
@@ -196,7 +169,6 @@ class InheritanceSearch(Component):
                 self._postpone(node)
                 continue
             self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
-            await self._change_suspected(self._suspected.nodes - {node})
             await self._save_value(_BEGINNING, self._beginning)
             await self._save_value(_PROGRESS, self._progress)
 

@@ -123,22 +123,19 @@ class TargetKeeper(Component, TaskOwner):
             bin_days=record.bin_days,
             failure=record.failure,
             lacks=record.lacks,
-            may_lack_inherited=self._may_lack_inherited(record),
+            may_lack_inherited=bool(self._inheritance_search.unasked),
             has_read_error=site.has_read_error,
         )
-
-    def _may_lack_inherited(self, record: TargetRecord) -> bool:
-        search = self._inheritance_search
-        return bool(search.suspected or (search.unasked and self._updater.unproven_heads([record])))
 
     def _is_current(self, record: TargetRecord) -> bool:
         """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.
 
-        A member who has answered since its last update may have listed claims that the target lacks.
+        A member who has answered since its last update, or has left and handed on what it held, may have brought
+        claims that the target lacks.
         """
         if not record.updated or record.failure:
             return False
-        has_answered = set(record.unasked).intersection(self._members.others()) - set(self._inheritance_search.unasked)
+        has_answered = set(record.unasked).difference(self._inheritance_search.unasked)
         return not has_answered and set(marks_of(self._updater.heads())) <= set(record.heads)
 
     # --- tasks

@@ -72,7 +72,6 @@ class TargetRecovery(Component):
         self._secrets = peers.secrets
         self._releases = replication.releases
         self._inheritance = replication.inheritance
-        self._inheritance_search = replication.inheritance_search
         self._registry = registry
 
     async def recover(self, site: Site, progress: Progress) -> None:
@@ -83,8 +82,8 @@ class TargetRecovery(Component):
                 await store.compare()
                 heads += await self.take_in(site, store, states, progress)
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
-        progress.may_lack_inherited = bool(unasked := tuple(sorted(progress.unasked)))
         if not progress.lacking and not self._registry.get(site.id).updated:
+            unasked = tuple(sorted(progress.unasked))
             await self._registry.change(site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked)
 
     async def take_in(
@@ -115,7 +114,6 @@ class TargetRecovery(Component):
         await self._members.absorb(Sync(statements=state.statements, records=state.records, heads=state.heads))
         if not known.issuperset(self._members.others()):
             self._gossiper.await_new_members()
-        await self._inheritance_search.suspect(state.unasked)
         await self._secrets.keep(state.secrets)
 
     async def _take_old_heads(self, site: Site, states: Sequence[StateName]) -> None:

@@ -6,7 +6,7 @@ A release reaches the target only once it has all that replaces the released dat
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence, Set
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
@@ -33,7 +33,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import TargetRecovery, live_blocks, marks_of
-from capsa.node.targets.registry import TargetRecord, TargetRegistry
+from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
 from capsa.stores.targets.contents import list_states, read_state
@@ -161,7 +161,6 @@ class TargetUpdater(Component):
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
             await self._take_in_others(site, prefix)
-            suspected = self._inheritance_search.suspected  # the states that were taken in may have named some
             await self._fill_reserve(site, store, prefix, is_first=not states)
             if check:
                 await self.scrub(store, 0, None)
@@ -175,17 +174,16 @@ class TargetUpdater(Component):
             heads = await self._copy_all(site, store, copy, progress)
             if self._members.revoked_devices() != revoked:
                 raise _inheritance_pending()
-            unproven = self.unproven_heads(self._registry.records.values()) if unasked else []
+            unproven = self._unproven_heads() if unasked else []
             inherited = [head for head in self._revoked_heads() if head not in unproven]
-            progress.may_lack_inherited = bool(unproven or suspected)
+            progress.may_lack_inherited = bool(unasked)  # even the newest known head need not be the last one
             if unproven and awaited:  # a head's digest stands for the parts that are not known
                 progress.awaited = awaited
                 progress.lacking.update(BlockId(head.digest) for head in unproven)
                 copy.incomplete.update(head.digest for head in unproven)
             await self._check_catalog(store, heads)
             await store.flush()
-            unasked = sorted({*unasked, *suspected})
-            state = self._state_with(heads, copy, unasked if progress.may_lack_inherited else ())
+            state = self._state_with(heads, copy, unasked if unproven else ())
             if newest is not None and newest.digest == state.digest:
                 name = states[-1]
             else:
@@ -216,10 +214,10 @@ class TargetUpdater(Component):
         heads = (head for head, _ in self._members.own_newest())
         return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
 
-    def unproven_heads(self, records: Iterable[TargetRecord]) -> list[Head]:
-        """Return the revoked heads whose claims none of some targets has had in full: members may list more."""
+    def _unproven_heads(self) -> list[Head]:
+        """Return the revoked heads whose claims no target has had in full, so that only the members can list these."""
         proven = set[DeviceMark]()
-        for record in records:
+        for record in self._registry.records.values():
             proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes no `inherited`
         return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
@@ -396,7 +394,7 @@ class TargetUpdater(Component):
             tuple(sorted(copy.whole | copy.incomplete)),
             tuple(sorted(copy.incomplete)),
             tuple(sorted(copy.releases)),
-            tuple(unasked),
+            tuple(sorted(unasked)),
         )
 
     async def _write_state(self, site: Site, store: TargetStore, state: TargetState, name: StateName) -> None:

@@ -221,6 +221,7 @@ def test_a_sleeping_member_is_not_awaited_for_the_catalog_that_a_disk_has_given_
     ann.recover(ann.usb, "--replaces", "Ann", "--name", "laptop")
     for _ in range(2):
         assert ann("target", "sync").last["update"]["state"] == "current"
+    assert_reservation_stays(ann)  # he may have a later catalog
     assert ann("target", "add", ann.disk("second")).last["update"]["state"] == "current"
 
 
@@ -268,11 +269,23 @@ def assert_reservation_stays(ann):
 def test_the_reservation_survives_a_recovery_from_the_disk_alone(ann, ben, eve, monkeypatch):
     update_with_a_reservation(ann, ben, monkeypatch)
     stop_all(eve)
-    assert "may have further files of your revoked" in ann.recover(ann.usb, code=5).stderr
+    ann.recover(ann.usb, code=5)
     assert_reservation_stays(ann)
     run(ann.home, "target", "remove", str(ann.usb), "--force")
     for disk in (ann.disk("second"), ann.usb):
         assert run(ann.home, "target", "add", str(disk)).documents[1]["update"]["may_lack_inherited"]
+
+
+@pytest.mark.full
+def test_a_disk_with_a_reservation_is_not_complete_just_because_the_member_answers_a_recovery(
+    ann, ben, eve, monkeypatch
+):
+    update_with_a_reservation(ann, ben, monkeypatch)
+    eve.append(start(ann.folder / "ben"))
+    until_alive(ann.folder / "ben", 2)
+    ann.recover(ann.usb)
+    ann.unplug(ann.usb)
+    assert not ann("target", "list").last["current"]
 
 
 @pytest.mark.full
@@ -293,7 +306,7 @@ def test_the_reservation_of_a_second_replacement_ends_when_the_member_answers(an
     until(lambda: run(ann.home, "target", "sync").code == 0)
     assert ann("target", "list").last["sentence"].startswith("has everything")
     stop_all(eve)
-    assert "may have further files" not in ann.recover(ann.usb).stderr
+    ann.recover(ann.usb)
     assert ann.restored() == read(ann.docs)
 
 
