@@ -5,6 +5,7 @@ from __future__ import annotations
 from unittest import mock
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.client.snapshots import renewal
 from capsa.testing.swarm.campaign import run_seeds
@@ -97,9 +98,12 @@ def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revo
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [1498, 1346], ids=["of files", "of settings and of a snapshot"])
 def test_claims_that_were_lost_without_their_blocks_are_signed_again(seed):
+    """Whether these acts lose a claim depends on the order of events, so they are lived in several orders."""
+    plans = [replace(draw_concurrent(seed), seed=order) for order in range(seed, seed + 30)]
     with mock.patch.object(renewal, "OpenClaim", wraps=renewal.OpenClaim) as claim:
-        account = WORKLOADS[YEARS].live(draw_concurrent(seed))
-    assert not account.invariant, account.found
+        while plans and not claim.called:
+            account = WORKLOADS[YEARS].live(plans.pop(0))
+            assert not account.invariant, account.found
     assert claim.called
 
 
