@@ -19,7 +19,7 @@ from tests.torture.account import Account, WrongError
 from tests.torture.machines import send_signal
 from tests.torture.network import compile_clock
 from tests.torture.schedule import LANES, troubles
-from tests.torture.watch import Look, Watch, check_flat, count_uncached_descriptors
+from tests.torture.watch import Look, Watch, check_flat
 
 ROOT = Path(__file__).parents[2]
 
@@ -86,29 +86,6 @@ def test_what_grows_on_and_on_is_a_leak(more: Look) -> None:
     check_flat(life(goes_on=False), Account())
     with pytest.raises(WrongError, match="leaks"):
         check_flat(life(goes_on=True), Account())
-
-
-def test_sockets_that_are_closed_again_are_no_leak() -> None:
-    watch = Watch([])
-    watch.lives["ann", 1] = [Look(50, 3, 26 if number > 70 and number % 5 else 20) for number in range(100)]
-    check_flat(watch, account := Account())
-    assert account.figures[0].endswith("20 descriptors")
-
-
-@pytest.mark.full
-def test_a_segment_counts_only_if_it_is_open_twice_or_deleted(tmp_path: Path) -> None:
-    def counted(*files) -> int:
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        with subprocess.Popen(["cat", "-u"], pass_fds=[file.fileno() for file in files], bufsize=0, **pipes) as process:
-            process.stdin.write(b"started")
-            process.stdout.read(1)
-            return count_uncached_descriptors(process.pid)
-
-    segment = tmp_path / "1.segment"
-    with segment.open("wb") as first, segment.open("rb") as second:
-        assert (counted(), counted(first), counted(first, second)) == (3, 3, 4)
-        segment.unlink()
-        assert counted(first) == 4
 
 
 @pytest.mark.big

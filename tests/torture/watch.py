@@ -39,15 +39,6 @@ def count_descriptors(pid: int) -> int:
     return sum(1 for _ in Path(f"/proc/{pid}/fd").iterdir())
 
 
-def count_uncached_descriptors(pid: int) -> int:
-    """As `count_descriptors`, without one for each existing segment: the store keeps these open, up to its limit."""
-    names = []
-    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
-        with suppress(FileNotFoundError):  # it was closed meanwhile
-            names.append(str(descriptor.readlink()))
-    return len(names) - len({name for name in names if name.endswith(".segment")})
-
-
 class Watch:
     """`lives` are the looks at each process of each node, by its machine's name and process id."""
 
@@ -68,7 +59,7 @@ class Watch:
         with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended: the next look says so
             lines = Path(f"/proc/{pid}/status").read_text().splitlines()
             said = dict(line.split(":", 1) for line in lines)
-            look = Look(int(said["VmRSS"].split()[0]) / 1024, int(said["Threads"]), count_uncached_descriptors(pid))
+            look = Look(int(said["VmRSS"].split()[0]) / 1024, int(said["Threads"]), count_descriptors(pid))
             self.lives.setdefault((name, pid), []).append(look)
 
 
@@ -94,5 +85,5 @@ def _usual(looks: Sequence[Look]) -> Look:
     return Look(
         median(look.resident_mib for look in looks),
         median_high([look.threads for look in looks]),
-        min(look.descriptors for look in looks),  # each call to a stopped node has sockets until it gives up
+        median_high([look.descriptors for look in looks]),
     )
