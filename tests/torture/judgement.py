@@ -20,16 +20,17 @@ async def judge(net: Network, people: Sequence[Person], watch: Watch, account: A
     await net.heal()
     for person in people:
         await _all_copies_are_there(person)
-    for name, machine in net.members.items():
-        if own := [person for person in people if person.machine is machine]:
-            # What comes back while the home's node is down has come from other nodes.
-            await machine.stop()
-            async with recovered(net, name, account) as home:
-                await all_comes_back(net, home, own, account)
-            reader = next(other for other in net.members.values() if other is not machine)
-            await _former_versions_are_there(own, reader, account)
-            await machine.start()
-    await net.heal()
+    async with watch.outages():
+        for name, machine in net.members.items():
+            if own := [person for person in people if person.machine is machine]:
+                # What comes back while the home's node is down has come from other nodes.
+                await machine.stop()
+                async with recovered(net, name, account) as home:
+                    await all_comes_back(net, home, own, account)
+                reader = next(other for other in net.members.values() if other is not machine)
+                await _former_versions_are_there(own, reader, account)
+                await machine.start()
+        await net.heal()
     check_flat(watch, account)
     for machine in net.members.values():
         await machine.stop()

@@ -88,6 +88,18 @@ def test_what_grows_on_and_on_is_a_leak(more: Look) -> None:
         check_flat(life(goes_on=True), Account())
 
 
+def test_sockets_that_an_outage_brings_are_a_leak_only_if_they_stay() -> None:
+    def life(descriptors_afterwards: int) -> Watch:
+        watch = Watch([])
+        outage = [Look(50, 3, 40, is_in_outage=True)] * 45
+        watch.lives["ann", 1] = [Look(50, 3, 30)] * 50 + outage + [Look(50, 3, descriptors_afterwards)] * 10
+        return watch
+
+    check_flat(life(descriptors_afterwards=30), Account())
+    with pytest.raises(WrongError, match="leaks"):
+        check_flat(life(descriptors_afterwards=35), Account())
+
+
 @pytest.mark.big
 @pytest.mark.parametrize(("road", "minutes"), [(road, "3" if road == "tcp" else "1") for road in WITHOUT_TLS])
 def test_minutes_of_torture(road: str, minutes: str) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median, median_high
@@ -24,11 +24,12 @@ _DESCRIPTORS_MORE: Final = 4
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """What a node held at one moment."""
+    """What a node held at one moment, which may lie in the outages that the judgement causes (`Watch.outages`)."""
 
     resident_mib: float
     threads: int
     descriptors: int
+    is_in_outage: bool = False
 
     def __str__(self) -> str:
         return f"{self.resident_mib:.0f} MiB, {self.threads} threads, {self.descriptors} descriptors"
@@ -44,6 +45,7 @@ class Watch:
 
     def __init__(self, machines: Sequence[Machine]) -> None:
         self._machines = machines
+        self._is_in_outage = False
         self.lives: dict[tuple[str, int], list[Look]] = {}
 
     async def run(self) -> None:
@@ -55,11 +57,26 @@ class Watch:
                     self._look(machine.name, machine.node.pid)
             await asyncio.sleep(_LOOK_SECONDS)
 
+    @asynccontextmanager
+    async def outages(self) -> AsyncIterator[None]:
+        """Mark the looks at a time in which nodes are stopped one after the other, and make up for them afterwards.
+
+        Every call to a stopped node holds sockets until it is given up. That is no leak, but it would fall at the end
+        of the other nodes' lives, where leaks are sought.
+        """
+        clock = asyncio.get_running_loop().time
+        began = clock()
+        self._is_in_outage = True
+        yield
+        self._is_in_outage = False
+        await asyncio.sleep(clock() - began)
+
     def _look(self, name: str, pid: int) -> None:
         with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended: the next look says so
             lines = Path(f"/proc/{pid}/status").read_text().splitlines()
             said = dict(line.split(":", 1) for line in lines)
-            look = Look(int(said["VmRSS"].split()[0]) / 1024, int(said["Threads"]), count_descriptors(pid))
+            resident_mib = int(said["VmRSS"].split()[0]) / 1024
+            look = Look(resident_mib, int(said["Threads"]), count_descriptors(pid), self._is_in_outage)
             self.lives.setdefault((name, pid), []).append(look)
 
 
@@ -68,10 +85,11 @@ def check_flat(watch: Watch, account: Account) -> None:
 
     What a node takes on in the first quarter of its life, such as sessions, it keeps; a leak goes on.
     """
-    for (name, _), looks in watch.lives.items():
-        most = max(look.resident_mib for look in looks)
+    for (name, _), life in watch.lives.items():
+        most = max(look.resident_mib for look in life)
         if most > _RESIDENT_MIB_MAX:
             raise WrongError(f"The node of {name} leaks: it came to hold {most:.0f} MiB.")
+        looks = [look for look in life if not look.is_in_outage]
         quarter = len(looks) // 4
         if quarter < _QUARTER_LOOKS_MIN:
             continue
