@@ -10,15 +10,19 @@ from collections import Counter
 
 import pytest
 
+from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog import contents
 from capsa.client.changes.detector import ChangeDetector
 from capsa.client.link import HomeLink
+from capsa.testing.world.sources import SeededEntropy
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.variants import few
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.gate
 
+LATER = 4_000_000_000.0
+"""A time at which all files of a test count as old."""
 CACHE_TAG = "Signature: 8a477f597d28d172789f06886806bc55\n"
 
 
@@ -206,19 +210,31 @@ def test_a_comparison_of_every_file_finds_nothing_that_an_incremental_backup_mis
     assert ann.keys() == keys
 
 
-def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_folder(ann, compared, monkeypatch):
+@pytest.fixture
+def seeded(monkeypatch):
+    """Let every run seal the same pages: their ids decide how many inner pages a listing has."""
+    monkeypatch.setattr(SystemEntropy, "take", SeededEntropy(1, "home").take)
+    monkeypatch.setattr(SystemClock, "now", lambda _: LATER)
+
+
+@pytest.mark.usefixtures("seeded")
+def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_folder(ann, monkeypatch):
     counts, open_page, call = Counter(), contents.open_page, HomeLink.call
     monkeypatch.setattr(contents, "open_page", lambda *given: counts.update(["pages"]) or open_page(*given))
     monkeypatch.setattr(HomeLink, "call", lambda *given: counts.update(["requests"]) or call(*given))
 
     def cost(files):
         write(ann.docs, {f"many/{number // 50}/{number}": "x" for number in range(files)})
+        for path in (ann.docs, *ann.docs.rglob("*")):
+            os.utime(path, (files, files))
         ann.backup()
         write(ann.docs, {"many/1/50": "changed"})
+        os.utime(ann.docs / "many/1/50", (files + 1, files + 1))
         counts.clear()
         assert ann.backup()["changed"] == 1
         return counts.copy()
 
+    write(ann.docs, {"build/CACHEDIR.TAG": CACHE_TAG, "build/object": "o"})
     small, large = cost(100), cost(2000)
     assert large["pages"] <= small["pages"] + 10, (small, large)
     assert large["requests"] <= small["requests"] + 15, (small, large)
