@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capsa.core.health.event_log import Observation, OtherNode, TargetDisk
+from capsa.core.health.targets import describe_contents
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
 from capsa.node.context import Component, NodeContext
@@ -56,7 +57,15 @@ class NodeObserver(Component):
             return []
         lines = [await self._targets.describe(record) for record in list(self._targets.registry.records.values())]
         return [
-            TargetDisk(line.id, line.name, line.is_present, line.is_current and not line.is_busy)
+            TargetDisk(
+                line.id,
+                line.name,
+                line.is_present,
+                is_ready=line.is_current and not line.is_busy,
+                contents=describe_contents(
+                    lacks_snapshots=bool(line.lacks), may_lack_inherited=line.may_lack_inherited
+                ),
+            )
             for line in lines
             if not (line.address.is_bucket or line.shares_disk)
         ]

@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import capsa
 from capsa.api.desktop.backups import add_backup
@@ -21,6 +22,8 @@ from capsa.node.app import Node
 from capsa.node.targets import keeper
 from tests.api.household import household
 from tests.node.network import until
+
+ALL_KNOWN = "all known files (an offline member may have more from your revoked computers)"
 
 
 @pytest.fixture
@@ -70,7 +73,18 @@ async def test_a_program_that_cannot_be_run_is_only_logged(tmp_path, program, mo
 
 
 @pytest.mark.full
-async def test_a_disk_that_has_caught_up_is_logged_and_shown(tmp_path, program, monkeypatch, caplog):
+@pytest.mark.parametrize(
+    ("reservations", "contents"),
+    [
+        ({}, "everything"),
+        ({"lacks": ("1f" * 8,)}, "your files, but not all earlier snapshots"),
+        ({"may_lack_inherited": True}, ALL_KNOWN),
+        ({"may_lack_inherited": True, "lacks": ("1f" * 8,)}, f"{ALL_KNOWN}, but not all earlier snapshots"),
+    ],
+)
+async def test_a_disk_that_has_caught_up_is_logged_and_shown(
+    tmp_path, program, monkeypatch, caplog, reservations, contents
+):
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(event_log, "LOOK_SECONDS", 0.02)
     monkeypatch.setattr(keeper, "LOOK_SECONDS", 0.02)
@@ -85,7 +99,11 @@ async def test_a_disk_that_has_caught_up_is_logged_and_shown(tmp_path, program, 
     async def is_shown():
         return shown.exists() and shown.read_text().endswith("\n")
 
+    async def with_reservations(targets, record, describe=keeper.TargetKeeper.describe, **how):
+        return replace(await describe(targets, record, **how), **reservations)
+
     monkeypatch.setattr(Node, "look", noted_look)
+    monkeypatch.setattr(keeper.TargetKeeper, "describe", with_reservations)
     capsa.create_home(home := tmp_path / "ann", copies=0)
     with tempfile.TemporaryDirectory(dir="/dev/shm") as other_disk:
         (disk := Path(other_disk) / "USB-1").mkdir()
@@ -99,8 +117,8 @@ async def test_a_disk_that_has_caught_up_is_logged_and_shown(tmp_path, program, 
             drawer.rename(disk)
             await until(is_shown)
             async with capsa.AsyncClient(home) as client:
-                assert [target.current for target in await client.targets()] == [True]
+                assert [target.current for target in await client.targets()] == ["lacks" not in reservations]
             node.cancel()
     [line] = shown.read_text().splitlines()
-    assert line.endswith("USB-1 has everything, and can be unplugged.")
-    assert caplog.messages.count("USB-1 has everything, and can be unplugged.") == 1
+    assert line.endswith(f"USB-1 has {contents}, and can be unplugged.")
+    assert caplog.messages.count(f"USB-1 has {contents}, and can be unplugged.") == 1

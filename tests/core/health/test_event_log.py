@@ -85,7 +85,8 @@ def test_copies_are_told_when_they_are_made_or_once_an_hour() -> None:
 
 def test_a_disk_is_named_once_after_it_was_plugged_in_and_has_caught_up() -> None:
     absent, behind, ready = (
-        Observation(disks=[TargetDisk("1f", "USB-1", *state)]) for state in ((False, True), (True, False), (True, True))
+        Observation(disks=[TargetDisk("1f", "USB-1", *state, "everything")])
+        for state in ((False, True), (True, False), (True, True))
     )
     diary = EventLog()
     assert told(diary, [ready, behind, ready]) == [], "it has been plugged in all the time"

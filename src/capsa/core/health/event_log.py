@@ -35,12 +35,14 @@ class OtherNode(Struct, frozen=True):
 
 
 class TargetDisk(Struct, frozen=True):
-    """A target that can be unplugged; it `is_ready` if it has everything and is not being written."""
+    """A target that can be unplugged; it `is_ready` if it is up to date and is not being written."""
 
     id: str
     name: str
     is_present: bool
     is_ready: bool
+    contents: str
+    """What it has once it is ready, in the words of `capsa.core.health.targets.describe_contents`."""
 
 
 class Observation(Struct, frozen=True):
@@ -108,7 +110,7 @@ class EventLog:
             disk.id for disk in disks if not disk.is_present or (disk.id in self._awaited and not disk.is_ready)
         }
         return [
-            Entry(f"{disk.name} has everything, and can be unplugged.", {"target": disk.id}, for_desktop=True)
+            Entry(f"{disk.name} has {disk.contents}, and can be unplugged.", {"target": disk.id}, for_desktop=True)
             for disk in ready
         ]
 

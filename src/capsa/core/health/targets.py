@@ -14,7 +14,6 @@ from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import moment, tell_since
 
 OVERDUE_DAYS: Final = 14
-ALL_KNOWN: Final = "all known files (an offline member may have more from your revoked computers)"
 _NAMED_MAX: Final = 3
 
 
@@ -68,11 +67,20 @@ def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
     return ", and on ".join(f"{line.name}, as of {tell_since(now, moment(line.updated))}" for line in lines)
 
 
+def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool) -> str:
+    """Say what an up-to-date target has. Every message takes these words from here, so that none promises more."""
+    if may_lack_inherited:
+        files = "all known files (an offline member may have more from your revoked computers)"
+    else:
+        files = "your files" if lacks_snapshots else "everything"
+    return f"{files}, but not all earlier snapshots" if lacks_snapshots else files
+
+
 def describe_target(line: TargetLine, lacks: Sequence[str], now: datetime) -> str:
     """Say how far a target is, given the ids of the snapshots that it `lacks`."""
     as_of = f"as of {tell_since(now, moment(line.updated))}"
     parts = [
-        f"has {ALL_KNOWN if line.may_lack_inherited else 'everything'}, {as_of}"
+        f"has {describe_contents(lacks_snapshots=False, may_lack_inherited=line.may_lack_inherited)}, {as_of}"
         if line.is_current and not lacks
         else f"has your files {as_of}"
         if line.updated

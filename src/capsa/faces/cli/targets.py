@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, cast
 
-from capsa.core.health.targets import ALL_KNOWN
+from capsa.core.health.targets import describe_contents
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.output import Json, Screen, safe_line
 
@@ -69,9 +69,7 @@ def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
 
 
 def _what_it_has(update: TargetUpdate) -> str:
-    if update.elsewhere:
-        return "your files, but not all earlier snapshots"
-    return ALL_KNOWN if update.may_lack_inherited else "everything"
+    return describe_contents(lacks_snapshots=bool(update.elsewhere), may_lack_inherited=update.may_lack_inherited)
 
 
 def without_empty(fields: Json, *names: str) -> Json:
