@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from capsa.node.store.collector import FIRST_SECONDS
 from tests.big.conftest import SMALL_DISK_SIZE
 from tests.faces.cli import networks
 from tests.faces.cli.commands.backing import read, write
@@ -89,7 +90,7 @@ def test_a_full_disk_ends_the_restore_and_a_repeat_finishes_it(room, small_disk,
 
 
 def test_a_folder_larger_than_the_disk_of_the_home_is_backed_up_and_restored(room, small_disk, computer, monkeypatch):
-    monkeypatch.setattr(networks, "PATIENCE_SECONDS", 300.0)  # a node first looks for what to free after a minute
+    monkeypatch.setattr(networks, "PATIENCE_SECONDS", 2 * FIRST_SECONDS)  # the space may wait for the first collection
     with mounted(room / "new disk", *SMALL) as new_disk, moving(room) as move:
         old, new = move.old, move.new
         old.home, new.home = small_disk / "home", new_disk / "home"
