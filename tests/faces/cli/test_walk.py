@@ -104,6 +104,7 @@ def test_every_command_and_every_option_does_what_it_says(
         ben_up = ("--listen", "none", "--peer", first.listen[0], "--advertise", "none")
         with walk.up("ben", *ben_up, "--capacity", "1GB", "--owner-limit", "50%"):
             until_alive(tmp_path / "ben", 2)
+            assert walk("ben", "join", "--again", by_file) == [{"admitted": True}]
             walk_the_keys(walk, opened)
             walk_the_files(walk, out)
             walk_the_bin(walk, out)

@@ -13,27 +13,23 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from capsa.api.home.create import read_invite
+from capsa.api.members.guest import ask_as_guest, direct_addresses
 from capsa.api.results import moment_if
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.members import statements
 from capsa.core.members.admission import is_among
 from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite
-from capsa.core.messages import FindName, Message, NameFound
-from capsa.core.peers.relays import is_relayed
-from capsa.errors import CapsaError, UnknownKindError, UnreachableError
+from capsa.core.messages import FindName, NameFound
+from capsa.errors import CapsaError, UnreachableError
 from capsa.net.base import Refuser
 from capsa.net.dialler import connect, race
-from capsa.net.pool import Pool
-from capsa.net.rpc import Answer
-from capsa.net.session import Session
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports, parse_url
 from capsa.node.members.identity import GuestIdentity
 
 TRY_SECONDS: Final = 6.0
 """How long an address may take to answer."""
-_TRIED_MAX: Final = 12
 _NAME_SECONDS: Final = 4.0
 _SEED_SIZE: Final = 32
 
@@ -70,35 +66,17 @@ async def is_name_taken(invite: Invite, name: str) -> bool:
     """
     if is_among(name, [invite.card.founding.name]):
         return True
-    addresses = _addresses(invite.card)
-    if not name or not addresses:
+    if not name:
         return False
-    pool = Pool(make_transports(TlsFiles()), _guest(invite), _serve_nothing, entropy=SystemEntropy())
-
-    async def ask(address: str, lock: asyncio.Lock) -> bool:
-        reply = await (await pool.dial(address)).call(FindName(name), timeout=_NAME_SECONDS)
-        return reply.body == NameFound(taken=True)
-
-    taken = False
-    async with asyncio.TaskGroup() as tasks:
-        running = tasks.create_task(pool.run())
-        with suppress(CapsaError, TimeoutError):
-            async with asyncio.timeout(_NAME_SECONDS):
-                taken = await race(addresses, ask)
-        running.cancel()
-    return taken
+    answer = await ask_as_guest(_guest(invite), direct_addresses(invite.card), FindName(name), _NAME_SECONDS)
+    return answer == NameFound(taken=True)
 
 
 async def _try(card: ContactCard, expires: int) -> InviteFacts:
-    founding, addresses = card.founding, _addresses(card)
+    founding, addresses = card.founding, direct_addresses(card)
     reached = await _any_answers(addresses)
     problem, hint = ("", "") if reached else explain_silence(founding.name or "the other person", addresses)
     return InviteFacts(founding.name, moment_if(expires), founding.copies, reached, problem, hint)
-
-
-def _addresses(card: ContactCard) -> list[str]:
-    found = [address for member in card.members for address in member.addresses if not is_relayed(address)]
-    return list(dict.fromkeys(found))[:_TRIED_MAX]
 
 
 def _guest(invite: Invite) -> GuestIdentity:
@@ -108,10 +86,6 @@ def _guest(invite: Invite) -> GuestIdentity:
     joined = statements.join(invite.one_time, owner, network, created=now)
     certificate = statements.certify(owner, device, network, created=now)
     return GuestIdentity(device, invite.card, (invite.grant_statement, joined, certificate))
-
-
-async def _serve_nothing(session: Session, message: Message, payload: memoryview) -> Answer:
-    raise UnknownKindError("This computer is no node yet.")
 
 
 def explain_silence(name: str, addresses: Sequence[str]) -> tuple[str, str]:

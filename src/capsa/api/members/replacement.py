@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Container, Mapping
 from contextlib import suppress
 from datetime import datetime
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -22,6 +23,11 @@ from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
+
+_NO_MEMBER_KNOWN: Final = (
+    "No other member is known. If a friend has joined, they may hold later backups: send them a new invite. "
+    "They give it to 'capsa join --again'."
+)
 
 
 class Computer(Struct, frozen=True):
@@ -45,7 +51,7 @@ class Replacement(Struct, frozen=True):
     name: str
     revocation: Revocation
     notes: tuple[str, ...] = ()
-    """Sentences that say which alert URLs were restored, and which the owner has to set again."""
+    """Sentences for the owner: about alert URLs, and about members whom the revocation may have locked out."""
 
 
 async def list_replaceable(connection: HomeConnection) -> list[Computer]:
@@ -99,6 +105,8 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
     with suppress(CapsaError):  # the computer is replaced all the same
         await shed_large_backups(connection, roster.predecessors(home.node))
     notes = await restore_alert_urls(connection, old)
+    if not heard.others:
+        notes += (_NO_MEMBER_KNOWN,)
     loss = await try_to_foresee(connection, {old}) if revocation.changed else None  # last, since it may take long
     return Replacement(devices[old].node, devices[old].name, replace(revocation, loss=loss), notes)
 

@@ -173,6 +173,13 @@ class Roster:
             and any(each.signer == owner and each.body.name != CHAIN_NAME for each in certificates)
         )
 
+    def has_rejoined(self, node: NodeId) -> bool:
+        """Whether a member's device is older than its owner's last join, so that it may hold data from before."""
+        if (certificate := self._devices.get(node)) is None or certificate.signer == self.founder:
+            return False
+        joined, _ = self._names.get(OwnerId(certificate.signer), (0, ""))
+        return certificate.body.created < joined
+
     def successor_of(self, node: NodeId) -> NodeId:
         """Return the computer that stands in the place of this one now, revoked or not: itself, if none replaced it."""
         return last_successor(self._successors, node)

@@ -37,7 +37,7 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
     ) as context:
         if context.home.root != root:
             remark(f"capsa: {_READ_ONLY}")
-        if context.facts.shut_out and options.command != "status":  # which says so itself
+        if context.facts.shut_out and options.command not in ("status", "join"):  # these explain or end it
             from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT  # here, since it is rarely needed
 
             remark(f"capsa: {SHUT_OUT} {RESCUE}")

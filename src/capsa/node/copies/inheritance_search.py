@@ -38,9 +38,9 @@ _MEMBER_SECONDS: Final = 3600.0
 
 
 class SearchProgress(Struct, frozen=True, array_like=True):
-    """The `revoked` computers whose parts are sought, and the nodes, this one included, that are still to be asked."""
+    """The `causes` of a search (see `_causes`), and the nodes, this one included, that are still to be asked."""
 
-    revoked: frozenset[bytes] = frozenset()
+    causes: frozenset[bytes] = frozenset()
     unasked: frozenset[bytes] = frozenset()
 
 
@@ -119,10 +119,16 @@ class InheritanceSearch(Component):
         """Ask members until cancelled."""
         await self._worker.run(at_once=True)
 
+    def _causes(self) -> frozenset[NodeId]:
+        """Return the revoked computers, and the nodes that joined again: an earlier search may have missed them."""
+        if not (revoked := self._members.revoked_devices()):
+            return revoked
+        return revoked.union(filter(self._members.roster.has_rejoined, self._members.others()))
+
     def _is_outdated(self) -> bool:
-        """Whether all must be asked anew: after a revocation, or if an unasked member left, and handed on its parts."""
-        revoked, nodes = self._members.revoked_devices(), {self._config.node, *self._members.others()}
-        return bool(revoked) and (revoked != self._progress.revoked or not self._progress.unasked <= nodes)
+        """Whether all must be asked again: for a new cause, or if an unasked member left, and handed on its parts."""
+        causes, nodes = self._causes(), {self._config.node, *self._members.others()}
+        return bool(causes) and (causes != self._progress.causes or not self._progress.unasked <= nodes)
 
     async def _look(self) -> None:
         try:
@@ -137,7 +143,7 @@ class InheritanceSearch(Component):
         if self._is_outdated():
             await self._peers.gossiper.ask_all()  # a new home may not know all members yet
             nodes = frozenset((self._config.node, *self._members.others()))
-            self._progress = SearchProgress(self._members.revoked_devices(), nodes)
+            self._progress = SearchProgress(self._causes(), nodes)
             self._beginning = _Beginning(int(self._clock.now()))
         there = (self._config.node, *self._peers.links.within_reach())
         due = [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]
@@ -168,7 +174,7 @@ class InheritanceSearch(Component):
             if node in self._inheritance.silent:  # it has listed its claims, but not told which blocks it has
                 self._postpone(node)
                 continue
-            self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
+            self._progress = SearchProgress(self._progress.causes, self._progress.unasked - {node})
             await self._save_value(_BEGINNING, self._beginning)
             await self._save_value(_PROGRESS, self._progress)
 

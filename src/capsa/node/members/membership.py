@@ -90,7 +90,7 @@ class Members(Component):
         self.changes = 0
         """Counts up whenever statements came or went."""
         self.on_change: Callable[[], None] = lambda: None
-        """Called then."""
+        """Called then, and when a record of a node that has joined again is learnt."""
         self._revoked: frozenset[NodeId] | None = None
         self._homes: dict[NodeId, NodeId] | None = None
         """By chain, the computer that writes it."""
@@ -462,6 +462,8 @@ class Members(Component):
             self.changes += 1
             self._revoked = self._homes = None
             self.on_change()
+        elif any(self.roster.has_rejoined(record.node) for record in learned.records):
+            self.on_change()  # only with its record is the node among the `others`
         # Only our own owner signs what its devices have seen: no other member can raise these, or make them many.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
         for name in learned.gone:

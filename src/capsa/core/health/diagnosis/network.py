@@ -23,7 +23,8 @@ SHUT_OUT: Final = "Members refuse this computer: it was probably revoked, and no
 RESCUE: Final = (
     "Check that with 'capsa members --all' on another computer. Before you delete this data directory, run 'capsa get "
     "-r . -o rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a "
-    "new data directory; if you were revoked yourself, ask for a new invite."
+    "new data directory; if you were revoked yourself, ask for a new invite. If nobody meant to revoke you, keep this "
+    "data directory, which may hold a member's only backup, and give that invite to 'capsa join --again'."
 )
 
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from capsa.api.home.create import join_network, read_invite
 from capsa.api.members.invite_preview import is_name_taken
+from capsa.api.members.readmission import join_again
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.members.cards import Invite
 from capsa.core.members.statements import check_name
@@ -19,6 +20,7 @@ from capsa.faces.cli.keys.prompts import ask_whether, read_or_paste, somebody_is
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
+from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "You get your own encryption keys, so no other member can read your files. If no member is reachable now, run "
@@ -27,6 +29,7 @@ EXPLANATION: Final = (
 EXAMPLES: Final = (
     ("capsa join --name Ben --invite-file invite.txt", "join with the invite in a file"),
     ("capsa join --name Ben", "ask for the invite, which keeps it out of the shell's history"),
+    ("capsa join --again invite.txt", "if members refuse this computer: become a member again, and keep its data"),
 )
 
 
@@ -35,12 +38,17 @@ def add_options(parser: ArgumentParser) -> None:
         "invite", nargs="?", metavar="INVITE", help="the invite, or a file that contains it (default or '-': stdin)"
     )
     parser.add_argument("--invite-file", type=expanded, metavar="FILE", help="read the invite from this file")
-    parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
+    who = parser.add_mutually_exclusive_group()
+    who.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
+    who.add_argument("--again", action="store_true", help="join the same network again, with your keys and data")
     add_keys(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
     """Make a home, and let the network's members admit it."""
+    if options.again:
+        run(_join_again(options, _invite_text(options), screen))
+        return
     root = free_place(options)
     invite = read_invite(_invite_text(options))
     name = check_name(options.name)  # before the passphrase is asked for
@@ -52,6 +60,13 @@ def main(options: Namespace, screen: Screen) -> None:
     else:
         screen.note("No member answers now. Run 'capsa up', and the node completes the join when a member answers.")
         screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
+
+
+async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:
+    async with at_home(options, keys=True) as connection:
+        await join_again(connection, invite)
+    screen.document({"admitted": True})
+    screen.say("You are a member, and this computer has kept all its data. If the node is not running, run 'capsa up'.")
 
 
 async def _check_is_new(invite: Invite, name: str, screen: Screen) -> None:

@@ -1,0 +1,55 @@
+"""Send one request to a member of an invite's network, as a joiner and without a node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.api.runtime import SystemEntropy
+from capsa.core.members.cards import ContactCard
+from capsa.core.messages import Message
+from capsa.core.peers.relays import is_relayed
+from capsa.errors import CapsaError, UnknownKindError
+from capsa.net.dialler import race
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import make_transports
+from capsa.node.members.identity import GuestIdentity
+
+_TRIED_MAX: Final = 12
+
+
+def direct_addresses(card: ContactCard) -> list[str]:
+    """Return the addresses on a card that a guest can try: relays serve only members."""
+    found = [address for member in card.members for address in member.addresses if not is_relayed(address)]
+    return list(dict.fromkeys(found))[:_TRIED_MAX]
+
+
+async def ask_as_guest(
+    guest: GuestIdentity, addresses: Sequence[str], request: Message, seconds: float
+) -> Message | None:
+    """Return the first member's answer; None if all refuse the request, or do not answer within `seconds`."""
+    if not addresses:
+        return None
+    pool = Pool(make_transports(TlsFiles()), guest, _serve_nothing, entropy=SystemEntropy())
+
+    async def ask(address: str, lock: asyncio.Lock) -> Message:
+        session = await pool.dial(address)
+        return (await session.call(request, timeout=seconds)).body
+
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(pool.run())
+        try:
+            async with asyncio.timeout(seconds):
+                return await race(addresses, ask)
+        except (CapsaError, TimeoutError):
+            return None
+        finally:
+            running.cancel()
+
+
+async def _serve_nothing(session: Session, message: Message, payload: memoryview) -> Answer:
+    raise UnknownKindError("This computer is no node yet.")

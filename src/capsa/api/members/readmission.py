@@ -1,0 +1,70 @@
+"""Make an owner a member again with a new invite, keeping their keys and all that their computer stores.
+
+Revoking a computer ends those of its admissions that the revoker does not know, because a thief could have signed
+them. So a recovery from an old disk locks out the members who joined later, and they may hold the newest backups.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.create import read_invite
+from capsa.api.members.guest import ask_as_guest, direct_addresses
+from capsa.api.members.network import use_card
+from capsa.client.members import publish
+from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.ids import OwnerId
+from capsa.core.members import statements
+from capsa.core.members.cards import Invite
+from capsa.core.messages import Admit, Admitted
+from capsa.core.signatures import Signed, decode_signed, encode_signed
+from capsa.errors import UnreachableError
+from capsa.node.members.identity import GuestIdentity
+
+_ADMISSION_SECONDS: Final = 15.0
+
+
+async def join_again(connection: HomeConnection, text: str) -> None:
+    """Have a member admit this owner on the invite in a text. It stays unused if members accept this computer already.
+
+    Raises `UsageError` for an invite to another network, `RefusedError` for an expired one, and `UnreachableError` if
+    the inviter does not accept this computer afterwards: members disconnect without giving a reason.
+    """
+    invite = read_invite(text)
+    reached = await use_card(connection, text)
+    if not reached and await _seek_admission(connection, invite):
+        reached = await use_card(connection, text)
+    # Another member may accept this computer only because it has not heard of the revocation yet.
+    if (await connection.roster()).name_of(OwnerId(invite.grant_statement.signer)) not in reached:
+        raise UnreachableError(
+            "The inviter has not accepted this computer: their node cannot be reached directly, the invite was used, "
+            "or the revocation is final.",
+            "Keep this data directory. Try again with a new invite, while the inviter's node accepts connections.",
+        )
+    await connection.link.ask(HearAll(), HeardAll)  # so that the members know of this node even if it does not run
+
+
+async def _seek_admission(connection: HomeConnection, invite: Invite) -> bool:
+    """Ask the members as a joiner, and hand an admission to the home's node; return whether there was one."""
+    credentials = await _credentials(connection, invite)
+    guest = GuestIdentity(connection.home.device(), invite.card, credentials)
+    request = Admit(tuple(map(encode_signed, credentials)))
+    answer = await ask_as_guest(guest, direct_addresses(invite.card), request, _ADMISSION_SECONDS)
+    if not isinstance(answer, Admitted):
+        return False
+    await publish(connection.link, map(decode_signed, answer.statements))
+    return True
+
+
+async def _credentials(connection: HomeConnection, invite: Invite) -> tuple[Signed, ...]:
+    """Return the invite, this owner's acceptance of it, and the certificate that this computer already has."""
+    home, roster = connection.home, await connection.roster()
+    own = map(decode_signed, home.credentials().statements)
+    certificate = next(one for one in own if one.kind == statements.KIND_CERTIFICATE)
+    certified = statements.read_statement(certificate)
+    assert isinstance(certified, statements.Certificate)
+    created = max(int(connection.clock.now()), certified.created + 1)  # see `Roster.has_rejoined`
+    name = roster.given_name(home.owner)
+    joined = statements.join(invite.one_time, connection.keys.signing, home.network, created=created, name=name)
+    return invite.grant_statement, joined, certificate
