@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, Page, Playwright, sync_playwright
+from playwright.sync_api import Browser, Page, Playwright, expect, sync_playwright
 
 import capsa
 from capsa.faces.cli.demo.processes import NodeProcess
@@ -17,6 +17,9 @@ from tests.faces.http.conftest import Site
 
 DESKTOP: Final = {"width": 1280, "height": 800}
 PHONE: Final = {"width": 390, "height": 844}
+
+# Expectations wait as long as clicks do. Their own default, five seconds, would assert the speed of the machine.
+expect.set_options(timeout=30_000)
 
 
 @pytest.fixture(scope="module")
