@@ -36,9 +36,7 @@ test-all: .venv/.installed-dev
 check: .venv/.installed-dev
 	@.venv/bin/ruff format --check .
 	@.venv/bin/ruff check .
-	@.venv/bin/mypy
-	@.venv/bin/mypy --platform win32 --cache-dir .mypy_cache/win32
-	@.venv/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
+	@printf '%s\n' linux win32 darwin | xargs -P 3 -I SYSTEM .venv/bin/mypy --platform SYSTEM --cache-dir .mypy_cache/SYSTEM
 	@.venv/bin/lint-imports
 	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
 		src/capsa/faces/http/page
