@@ -26,7 +26,7 @@ from capsa.net.memory import BulkMemory
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.secure import SecureChannel
-from capsa.net.session import Session
+from capsa.net.session import RETIRE_GRACE_SECONDS, Session
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, running
@@ -172,6 +172,38 @@ async def test_of_two_simultaneous_dials_the_lower_ids_stands() -> None:
         for pool, peer in ((a, B), (b, A)):
             assert pool.sessions[peer].dialled == (pool is lower)
             await ping(pool.sessions[peer])
+
+
+def test_both_sides_keep_the_same_session_if_the_answer_to_the_first_of_two_dials_is_late():
+    network = MemoryNetwork()
+    connections = []
+    dial = network.dial
+
+    async def recorded_dial(address, receiver):
+        connections.append(await dial(address, receiver))
+        return connections[-1]
+
+    async def main():
+        answered = asyncio.Event()
+
+        def delay_the_first_answer(session):
+            if not answered.is_set():
+                connections[0].pause_reading()
+                asyncio.get_running_loop().call_later(1, connections[0].resume_reading)
+                answered.set()
+
+        a, b = make_pool("a", network), make_pool("b", network, on_open=delay_the_first_answer)
+        async with running(a, b):
+            await b.listen("memory:b")
+            first = asyncio.create_task(a.dial("memory:b"))
+            await answered.wait()
+            await asyncio.gather(first, a.dial("memory:b"))
+            await asyncio.sleep(2 * RETIRE_GRACE_SECONDS)
+            assert B in a.sessions and A in b.sessions
+            await ping(a.sessions[B])
+
+    network.dial = recorded_dial
+    run(main())
 
 
 async def test_a_dial_cancelled_at_any_moment_leaves_nothing() -> None:

@@ -11,7 +11,6 @@ import pytest
 from capsa.core.control.commands import Fetch, HeadLockTaken, Keep, Kept, TakeHeadLock
 from capsa.core.ids import block_id
 from capsa.errors import DeadlineError
-from capsa.net.session import RETIRE_GRACE_SECONDS
 from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
@@ -33,7 +32,6 @@ async def slow(world: World, trouble: Callable[[World], None]) -> tuple[float, i
     circle = Circle(world, NAMES)
     circle.change("ann", uplink_period=64 * 1024)
     await circle.gather()
-    await asyncio.sleep(2 * RETIRE_GRACE_SECONDS)  # until the spare sessions that joining has opened have ended
     world.network.narrow("ann", HOLDERS, RATE)
     await circle.put("ann", {"measured": world.chance.randbytes(100_000)})
     trouble(world)

@@ -114,7 +114,9 @@ class Pool(Server):
         self._opened_at: dict[Session, float] = {}
         self._dials: dict[NodeId, asyncio.Future[Session]] = {}
         self._worked = worked or AddressMemory()
-        self._meeting: defaultdict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
+        # Each side keeps the session that it greeted last. Two hellos to one peer must therefore not overlap: their
+        # answers could arrive in another order, and each side would retire the session that the other one keeps.
+        self._greeting: defaultdict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._accept_limiter = AcceptLimiter()
         self._joiners = AcceptLimiter()
         self._secrets = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
@@ -158,11 +160,11 @@ class Pool(Server):
         nothing open. Of several dials with one `turn`, one at most has a session: it keeps the lock.
         """
         async with self._proven(address, expect) as session:
-            if turn is None:
-                return await self._say_hello(session, address)
+            turn = turn or asyncio.Lock()
             await turn.acquire()
             try:
-                return await self._say_hello(session, address)
+                async with self._greeting[session.peer.node]:
+                    return await self._say_hello(session, address)
             except BaseException:
                 turn.release()
                 raise
@@ -172,7 +174,7 @@ class Pool(Server):
 
         A node that is not admitted yet gets a session, too, in which it may ask for that.
         """
-        async with self._proven(address, None, joiners=True) as session, self._meeting[session.peer.node]:
+        async with self._proven(address, None, joiners=True) as session, self._greeting[session.peer.node]:
             current = self._sessions.get(session.peer.node)
             if current is None or cost_of(current.remote) >= cost_of(address):
                 return await self._say_hello(session, address)
