@@ -6,6 +6,7 @@ them. So a recovery from an old disk locks out the members who joined later, and
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
@@ -32,17 +33,24 @@ async def join_again(connection: HomeConnection, text: str) -> None:
     the inviter does not accept this computer afterwards: members disconnect without giving a reason.
     """
     invite = read_invite(text)
-    reached = await use_card(connection, text)
-    if not reached and await _seek_admission(connection, invite):
-        reached = await use_card(connection, text)
+    accepting = await _accepting_members(connection, text)
+    if not accepting and await _seek_admission(connection, invite):
+        accepting = await _accepting_members(connection, text)
     # Another member may accept this computer only because it has not heard of the revocation yet.
-    if (await connection.roster()).name_of(OwnerId(invite.grant_statement.signer)) not in reached:
+    if (await connection.roster()).name_of(OwnerId(invite.grant_statement.signer)) not in accepting:
         raise UnreachableError(
             "The inviter has not accepted this computer: their node cannot be reached directly, the invite was used, "
             "or the revocation is final.",
             "Keep this data directory. Try again with a new invite, while the inviter's node accepts connections.",
         )
     await connection.link.ask(HearAll(), HeardAll)  # so that the members know of this node even if it does not run
+
+
+async def _accepting_members(connection: HomeConnection, text: str) -> list[str]:
+    """Return the names of the members in an invite who open a session with this computer."""
+    reached = await use_card(connection, text)
+    # A node that is not a member by its own roster opens no session: it only checks who answers.
+    return reached if (await connection.roster()).owner_of(connection.home.node) else []
 
 
 async def _seek_admission(connection: HomeConnection, invite: Invite) -> bool:
@@ -60,11 +68,17 @@ async def _seek_admission(connection: HomeConnection, invite: Invite) -> bool:
 async def _credentials(connection: HomeConnection, invite: Invite) -> tuple[Signed, ...]:
     """Return the invite, this owner's acceptance of it, and the certificate that this computer already has."""
     home, roster = connection.home, await connection.roster()
-    own = map(decode_signed, home.credentials().statements)
+    own = [decode_signed(blob) for blob in home.credentials().statements]
     certificate = next(one for one in own if one.kind == statements.KIND_CERTIFICATE)
     certified = statements.read_statement(certificate)
     assert isinstance(certified, statements.Certificate)
     created = max(int(connection.clock.now()), certified.created + 1)  # see `Roster.has_rejoined`
-    name = roster.given_name(home.owner)
+    name = roster.given_name(home.owner) or _name_in_join(own, home.owner)
     joined = statements.join(invite.one_time, connection.keys.signing, home.network, created=created, name=name)
     return invite.grant_statement, joined, certificate
+
+
+def _name_in_join(own: Iterable[Signed], owner: OwnerId) -> str:
+    """Return the name that an owner gave to `capsa join`. No roster has that name until a member admits the owner."""
+    grants = (body for body in map(statements.read_statement, own) if isinstance(body, statements.Grant))
+    return next((grant.name for grant in grants if grant.subject == owner), "")

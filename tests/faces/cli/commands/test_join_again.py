@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from capsa.errors import BusyError
+from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.test_lost_targets import ann
 from tests.faces.cli.inprocess import run, run_well
@@ -94,3 +95,20 @@ def test_a_member_leaves_the_invite_unused_and_one_whom_the_leader_revoked_stays
     until(lambda: sum(one["state"] == "alive" for one in run_well(ben, "peers").last["nodes"]) < 2)
     assert join(ben, ann("invite").last["invite"], "--again").code == 6
     assert [one["name"] for one in ann("members").last["members"]] == ["Ann", "Cleo"]
+
+
+@pytest.mark.parametrize("is_running", [False, True])
+def test_a_computer_whose_first_invite_was_used_by_another_is_admitted_on_a_new_one(ann, ben, nodes, is_running):
+    used, dan = ann("invite").last["invite"], ann.folder / "dan"
+    assert join(ann.folder / "cleo", used, "--name", "Cleo").last["admitted"]
+    stop_all([nodes.pop(), nodes.pop()])
+    assert not join(dan, used, "--name", "Dan").last["admitted"]
+    nodes.append(start(ann.home))
+    if is_running:
+        nodes.append(NodeProcess.started(dan, "--listen", "tcp://127.0.0.1:0"))
+
+    assert join(dan, ann("invite").last["invite"], "--again").last == {"admitted": True}
+    assert [one["name"] for one in ann("members").last["members"]] == ["Ann", "Ben", "Cleo", "Dan"]
+    if not is_running:
+        nodes.append(start(dan))
+    until_alive(dan, 2)
