@@ -30,11 +30,14 @@ def patch(*properties, verb="set"):
 
 
 class Drive:
-    """A new key of a home. Names are those in its `folder`, unless they begin with a slash: then they are as sent."""
+    """A new key of a home, or an existing `key`.
 
-    def __init__(self, home, url, *options, folder=""):
+    Names are those in its `folder`, unless they begin with a slash: then they are as sent.
+    """
+
+    def __init__(self, home, url, *options, folder="", key=None):
         self.home, self.url, self.folder = home, url, folder
-        self.key = run_well(home, "access", "add", f"key {next(_numbers)}", *options).last
+        self.key = key or run_well(home, "access", "add", f"key {next(_numbers)}", *options).last
         self.login = "Basic " + b64encode(f"{self.key['id']}:{self.key['secret']}".encode()).decode()
 
     def path(self, name):
