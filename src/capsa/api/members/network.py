@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime
 
 from msgspec import Struct
@@ -69,8 +70,13 @@ async def use_card(connection: HomeConnection, text: str) -> list[str]:
     card = parse_card_or_invite(text)
     if card.network != connection.home.network:
         raise UsageError("This card belongs to another network.", "Ask a member of your own for a new one.")
-    contacts = tuple(ContactLine(one.node, one.owner, one.addresses) for one in card.members)
-    return list((await connection.link.ask(DialContacts(contacts), ContactsDialled)).reached)
+    return await dial_contacts(connection, card.members)
+
+
+async def dial_contacts(connection: HomeConnection, contacts: Iterable[Contact]) -> list[str]:
+    """Have the node dial and remember these nodes; return the names of the members that answered."""
+    lines = tuple(ContactLine(one.node, one.owner, one.addresses) for one in contacts)
+    return list((await connection.link.ask(DialContacts(lines), ContactsDialled)).reached)
 
 
 async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, ContactCard]:

@@ -12,7 +12,7 @@ from typing import Final
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.create import read_invite
 from capsa.api.members.guest import ask_as_guest, direct_addresses
-from capsa.api.members.network import use_card
+from capsa.api.members.network import dial_contacts, use_card
 from capsa.client.members import publish
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.ids import OwnerId
@@ -33,11 +33,12 @@ async def join_again(connection: HomeConnection, text: str) -> None:
     the inviter does not accept this computer afterwards: members disconnect without giving a reason.
     """
     invite = read_invite(text)
-    accepting = await _accepting_members(connection, text)
-    if not accepting and await _seek_admission(connection, invite):
-        accepting = await _accepting_members(connection, text)
+    # A node that is no member by its own roster opens no session, so an answer does not mean that it is accepted.
+    if not (await use_card(connection, text) and await _is_in_own_roster(connection)):
+        await _seek_admission(connection, invite)
     # Another member may accept this computer only because it has not heard of the revocation yet.
-    if (await connection.roster()).name_of(OwnerId(invite.grant_statement.signer)) not in accepting:
+    inviter = [contact for contact in invite.card.members if contact.owner == invite.grant_statement.signer]
+    if not (await _is_in_own_roster(connection) and await dial_contacts(connection, inviter)):
         raise UnreachableError(
             "The inviter has not accepted this computer: their node cannot be reached directly, the invite was used, "
             "or the revocation is final.",
@@ -46,23 +47,18 @@ async def join_again(connection: HomeConnection, text: str) -> None:
     await connection.link.ask(HearAll(), HeardAll)  # so that the members know of this node even if it does not run
 
 
-async def _accepting_members(connection: HomeConnection, text: str) -> list[str]:
-    """Return the names of the members in an invite who open a session with this computer."""
-    reached = await use_card(connection, text)
-    # A node that is not a member by its own roster opens no session: it only checks who answers.
-    return reached if (await connection.roster()).owner_of(connection.home.node) else []
+async def _is_in_own_roster(connection: HomeConnection) -> bool:
+    return (await connection.roster()).owner_of(connection.home.node) is not None
 
 
-async def _seek_admission(connection: HomeConnection, invite: Invite) -> bool:
-    """Ask the members as a joiner, and hand an admission to the home's node; return whether there was one."""
+async def _seek_admission(connection: HomeConnection, invite: Invite) -> None:
+    """Ask the members as a joiner. If one admits this owner, hand the admission to the home's node."""
     credentials = await _credentials(connection, invite)
     guest = GuestIdentity(connection.home.device(), invite.card, credentials)
     request = Admit(tuple(map(encode_signed, credentials)))
     answer = await ask_as_guest(guest, direct_addresses(invite.card), request, _ADMISSION_SECONDS)
-    if not isinstance(answer, Admitted):
-        return False
-    await publish(connection.link, map(decode_signed, answer.statements))
-    return True
+    if isinstance(answer, Admitted):
+        await publish(connection.link, map(decode_signed, answer.statements))
 
 
 async def _credentials(connection: HomeConnection, invite: Invite) -> tuple[Signed, ...]:

@@ -112,3 +112,14 @@ def test_a_computer_whose_first_invite_was_used_by_another_is_admitted_on_a_new_
     if not is_running:
         nodes.append(start(dan))
     until_alive(dan, 2)
+
+
+def test_a_member_with_the_name_of_the_inviter_does_not_answer_for_the_inviter(ann, ben, nodes):
+    namesake = ann.folder / "namesake"
+    assert join(namesake, ann("invite").last["invite"], "--name", "Ann").last["admitted"]
+    nodes.append(start(namesake))
+    until_alive(ann.home, 3)
+    until_alive(ben, 3)
+    invite = ann("invite").last["invite"]
+    stop_all([nodes.pop(0)])
+    assert join(ben, invite, "--again").code == 6
