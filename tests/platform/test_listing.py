@@ -10,7 +10,7 @@ import pytest
 from capsa.platform.accounts import HAS_OWNERS, account_name, account_number, own_account
 from capsa.platform.files import open_folder
 from capsa.platform.folders import list_folder
-from capsa.platform.status import is_placeholder, name_behind_stub, read_status, split_device, system_kind
+from capsa.platform.status import is_placeholder, name_behind_stub, read_status, split_device, stub_of, system_kind
 
 
 @pytest.fixture
@@ -65,6 +65,7 @@ def test_the_size_of_a_file_that_is_being_written_is_current(tmp_path, folder):
 )
 def test_only_macos_has_stubs(name, system, expected):
     assert name_behind_stub(name, system) == expected
+    assert (stub_of("tax.pdf", system) == name) == bool(expected)
 
 
 def test_a_new_file_belongs_to_this_account(tmp_path):

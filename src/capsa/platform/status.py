@@ -56,6 +56,11 @@ def name_behind_stub(name: str, system: str = sys.platform) -> str | None:
     return real if is_stub and (real := name[1 : -len(_STUB_SUFFIX)]) not in ("", ".", "..") else None
 
 
+def stub_of(name: str, system: str = sys.platform) -> str | None:
+    """Return the name of the stub that would stand for a file or a bundle in iCloud; None on systems without stubs."""
+    return f".{name}{_STUB_SUFFIX}" if system == "darwin" else None
+
+
 def system_kind(name: str, status: Status) -> str | None:
     """Return what an entry is if it has a meaning only for this installation of Windows; else None.
 

@@ -22,7 +22,7 @@ from capsa.api.restore.plan import RestorePlan
 from capsa.client.batches import abatched
 from capsa.client.files.disk_paths import encode_path, part_of, status_of
 from capsa.client.gets.order import hard_link_identity
-from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
+from capsa.client.gets.target_tree import Existence, ExistingFile, Look, OnlineOnlyError, TargetTree, look
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored
@@ -170,6 +170,10 @@ class DiskComparison:
         key, status = version.key, found.status
         if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
             self._hidden.append(key)
+        if isinstance(found.look, OnlineOnlyError):  # a stub stands for the file, or for a bundle around it
+            self.different[key] = self._tree.path_of(self._order.place(version))
+            self.online_only.add(key)
+            return
         if status is None or found.look is Existence.NOTHING:
             self._missing.add(key)
             return

@@ -40,7 +40,7 @@ from capsa.client.gets.attributes import AttributeRules, Outfit
 from capsa.client.gets.opened_folders import OpenedFolders
 from capsa.client.gets.order import Comparison
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
-from capsa.client.gets.target_tree import TargetTree, is_missing_itself, online_only
+from capsa.client.gets.target_tree import OnlineOnlyError, TargetTree, is_missing_itself
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.jobs import Job, Progress, PutOptions, ignore_progress
 from capsa.client.scan.walk import job_at, shown
@@ -308,10 +308,10 @@ class _Writer:
 
     def _explain(self, key: str, error: CapsaError) -> CapsaError:
         """Return why a file failed, with what this command can do about it."""
-        if not isinstance(error, RefusedError):
+        if not isinstance(error, RefusedError) or isinstance(error, OnlineOnlyError):
             return error
         if key in self._found.online_only:
-            return online_only(self._found.different[key])
+            return OnlineOnlyError(self._found.different[key])
         if key in self._found.different and self._overwrites and key not in self._replaceable:
             if not self._is_spared(key):
                 return _unsaved(str(self._found.different[key]))

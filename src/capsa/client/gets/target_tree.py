@@ -44,7 +44,7 @@ from capsa.platform.folders import (
     rename,
     set_mode,
 )
-from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status
+from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status, stub_of
 
 _OPEN_MAX: Final = 32
 """Folders that are kept open, for the next files in them."""
@@ -56,6 +56,15 @@ _SLICE_SIZE: Final = 64 * 1024 * 1024
 _READ_SIZE: Final = 1024 * 1024
 _CLOUD_TICK_NS: Final = 10**9
 """Cloud services keep times only to the second."""
+
+
+class OnlineOnlyError(RefusedError):
+    """A cloud placeholder is in the way."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(
+            f"{path} is online only, so it was left unchanged.", "Keep it on this device or delete it, then try again."
+        )
 
 
 class TargetTree:
@@ -76,7 +85,7 @@ class TargetTree:
         """Return a descriptor of a folder, which the tree closes; with `make`, create missing folders.
 
         Raises `NotFoundError` if one is missing, `RefusedError` if something else has its name, such as a link, or a
-        folder whose name differs only in case on a file system that ignores case.
+        folder whose name differs only in case on a file system that ignores case, or if a stub of iCloud stands for it.
         """
         if folders not in self._folders:
             known = next((depth for depth in range(len(folders))[::-1] if folders[:depth] in self._folders), -1)
@@ -100,6 +109,7 @@ class TargetTree:
             found = read_status(place.name, follow=False, folder=folder)
             _check_spelling(folder, place.name, self.path_of(place))
         except FileNotFoundError:
+            self._check_stub(folder, place.folders, place.name)
             return None
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be accessed") from error
@@ -191,7 +201,13 @@ class TargetTree:
 
     def _check_way(self, place: RestorePath, found: Status | None, *, overwrite: bool) -> None:
         if found is not None and not (overwrite and _is_replaceable(found)):
-            raise (online_only if is_placeholder(found) else _taken)(self.path_of(place))
+            raise (OnlineOnlyError if is_placeholder(found) else _taken)(self.path_of(place))
+
+    def _check_stub(self, parent: int, folders: tuple[str, ...], name: str) -> None:
+        """Refuse a name that is missing only because its file is in iCloud: a new file there would replace that one."""
+        stub = stub_of(name)
+        if stub and folders not in self._made and has_name(stub, folder=parent) and not has_name(name, folder=parent):
+            raise OnlineOnlyError(self._folder_path(folders) / name)
 
     def _path_in(self, folder: int, place: RestorePath) -> str:
         return path_in(place.name, folder=folder, folder_path=self._folder_path(place.folders))
@@ -227,7 +243,7 @@ class TargetTree:
         try:
             if found := self.find(place):
                 if is_placeholder(found):
-                    raise online_only(self.path_of(place))
+                    raise OnlineOnlyError(self.path_of(place))
                 for kept in (self._folders, self._unsynced):  # on FAT, Windows removes a folder only once it is closed
                     if (descriptor := kept.pop((*place.folders, place.name), None)) is not None:
                         os.close(descriptor)
@@ -243,6 +259,7 @@ class TargetTree:
         then counts as made here if it is empty, and is made writable otherwise.
         """
         parent, mode = self.open(place.folders, make=True), stat.S_IRWXU if adopt else UNFINISHED
+        self._check_stub(parent, place.folders, place.name)
         try:
             make_folder(place.name, stat.S_IRWXU, folder=parent)
             self._made.add((*place.folders, place.name))
@@ -339,6 +356,7 @@ class TargetTree:
 
     def _open_below(self, parent: int, folders: tuple[str, ...], *, make: bool) -> int:
         name, path = folders[-1], self.root.joinpath(*folders)
+        self._check_stub(parent, folders[:-1], name)
         made = False
         try:
             if make:
@@ -440,7 +458,7 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
     if is_placeholder(found):  # reading would download it, and replacing it would change it in the cloud
         if found.st_size == version.size and abs(found.st_mtime_ns - version.mtime_ns) < _CLOUD_TICK_NS:
             return Existence.SAME
-        raise online_only(tree.path_of(place))
+        raise OnlineOnlyError(tree.path_of(place))
     if not stat.S_ISREG(found.st_mode) or found.st_size != version.size:
         return _other(tree.path_of(place), overwrite=overwrite)
     if found.st_ctime_ns < same_before:
@@ -458,13 +476,6 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
 def is_missing_itself(lacking: str) -> bool:
     """Whether an item of `Outfit.lacking` says that `make_special` could not make the entry."""
     return lacking.startswith("the ")
-
-
-def online_only(path: Path) -> RefusedError:
-    """Return the error for a cloud placeholder that is in the way."""
-    return RefusedError(
-        f"{path} is online only, so it was left unchanged.", "Keep it on this device or delete it, then try again."
-    )
 
 
 def _remove_mark(folder: int) -> bool:

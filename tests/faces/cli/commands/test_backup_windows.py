@@ -18,9 +18,10 @@ from capsa.api.home.settings import read_settings
 from capsa.api.snapshots.file_warnings import check_file_warnings
 from capsa.client.files.disk_paths import status_of
 from capsa.core.text.advice import plain_advice
-from capsa.platform.status import name_behind_stub
+from capsa.platform.status import name_behind_stub, stub_of
 from capsa.platform.windows import attributes
 from tests.faces.cli.commands.backing import User, ann, on_opening, read, write
+from tests.variants import few
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.gate
@@ -61,6 +62,7 @@ def cloud(ann, monkeypatch):
     monkeypatch.setattr("capsa.client.scan.sources.RACY_NS", 0)
     monkeypatch.setattr("capsa.client.scan.walk.HAS_PLACEHOLDERS", True)
     monkeypatch.setattr("capsa.client.scan.walk.name_behind_stub", partial(name_behind_stub, system="darwin"))
+    monkeypatch.setattr("capsa.client.gets.target_tree.stub_of", partial(stub_of, system="darwin"))
     monkeypatch.setattr(
         "capsa.client.scan.walk.system_kind", lambda name, one: attributes.system_kind(name, *fake.of(one))
     )
@@ -348,6 +350,28 @@ def test_a_mirror_and_a_restore_with_delete_spare_placeholders(ann, cloud):
     write(ann.docs, {"extra": "x"})
     ann.restore("docs", "--in-place", "--delete", "--yes", code=1)
     assert sorted(os.listdir(ann.docs)) == ["a", "b", "d", "e", "sub"]  # noqa: PTH208
+
+
+@pytest.mark.parametrize(
+    "command",
+    few(
+        [
+            "restore docs --in-place --yes --overwrite --delete",
+            "restore docs --in-place --yes",
+            "get -r docs -o . --force",
+        ]
+    ),
+)
+def test_nothing_is_restored_under_the_name_of_a_stub(ann, cloud, command):
+    ann.backup()
+    shutil.rmtree(ann.docs)
+    write(ann.docs, stubs := {".a.icloud": "stands for a file", ".sub.icloud": "stands for a bundle"})
+    outcome = ann(*command.split(), code=None)
+    assert outcome.code != 0
+    assert "a is online only" in str(outcome) and "sub is online only" in str(outcome)
+    assert "--delete removes" not in str(outcome)
+    assert read(ann.docs) == {"b": "b", **stubs}
+    assert not (ann.docs / "sub").exists()
 
 
 def test_a_file_that_goes_to_the_cloud_during_the_backup_is_not_downloaded(ann, cloud, monkeypatch):
