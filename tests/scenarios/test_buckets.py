@@ -64,6 +64,7 @@ def scenario(main, seed=0):
     simulate(gathered, seed)
 
 
+@pytest.mark.full
 def test_a_bucket_is_asked_for_few_proofs():
     async def main(friends):
         await friends.put("many blocks", 300_000)
@@ -176,6 +177,7 @@ def test_at_its_quota_a_node_stays_and_later_gets_the_rest():
     scenario(main)
 
 
+@pytest.mark.full
 def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
     async def main(friends):
         await friends.put("large", 300_000)

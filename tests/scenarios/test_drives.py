@@ -67,6 +67,7 @@ def test_only_what_is_read_is_fetched_once_and_a_stream_is_fetched_ahead(tmp_pat
     in_street(tmp_path, lambda street: watch_film(street, work))
 
 
+@pytest.mark.full
 def test_many_readers_get_the_right_bytes_from_a_cache_that_is_too_small(tmp_path, monkeypatch):
     monkeypatch.setattr(spans, "CACHE_SIZE", SPAN_SIZE)
 
@@ -82,6 +83,7 @@ def test_many_readers_get_the_right_bytes_from_a_cache_that_is_too_small(tmp_pat
     in_street(tmp_path, lambda street: watch_film(street, work))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("trouble", ["silent", "off", "own node"])
 def test_a_read_fails_within_seconds_and_works_again_when_the_nodes_are_back(tmp_path, trouble):
     async def main(street):
@@ -111,6 +113,7 @@ def test_a_read_fails_within_seconds_and_works_again_when_the_nodes_are_back(tmp
     in_street(tmp_path, main)
 
 
+@pytest.mark.full
 def test_a_slow_line_and_a_restart_of_the_node_are_waited_for(tmp_path):
     async def main(street):
         async def work(read, volume):
@@ -131,6 +134,7 @@ def test_a_slow_line_and_a_restart_of_the_node_are_waited_for(tmp_path):
     in_street(tmp_path, main)
 
 
+@pytest.mark.full
 def test_a_lost_block_fails_its_own_bytes_alone(tmp_path):
     async def main(street):
         async def work(read, volume):
@@ -178,6 +182,7 @@ class Editor:
         await self.move("b/new.tmp", "b/doc")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("later", "stays"), [(FRESH_SECONDS - 5, False), (FRESH_SECONDS + 5, True), (-3600, True)])
 def test_an_empty_version_goes_only_if_the_next_upload_begins_within_a_minute(tmp_path, later, stays):
     async def slowly():

@@ -33,6 +33,7 @@ async def sizes(net, *names):
     return [(await net.at(name, lambda home: ask_status(home.link))).size_bytes for name in names]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("founded", "options"), [(3, {}), (1, {"copies": 3})], ids=["network", "option"])
 def test_a_lower_number_completes_files_and_snapshots_that_are_stored(among, founded, options):  # noqa: F811
     @among(copies=founded)
@@ -134,6 +135,7 @@ def test_a_backup_that_asks_for_the_lowered_number_again_requires_it(among):  # 
         assert (await net.back_up(copies=3)).copies.durable == 2
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("options", "stays"), [({"copies": 2}, True), ({}, False)], ids=["asks for two", "asks for one"]
 )
@@ -152,6 +154,7 @@ def test_the_keep_rules_go_by_the_copies_that_a_backup_asked_for(among, options,
         assert old.id not in await net.snapshots()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("founded", [2, 3])
 def test_the_number_also_raises_files_that_were_stored_with_fewer_and_only_snapshots_show(among, founded):  # noqa: F811
     @among("ann ben cat", copies=founded)

@@ -364,6 +364,7 @@ def test_a_restore_that_failed_does_not_acknowledge_the_late_backup(among):
         assert (await net.at("new", back_up, BackupOrder(rule))).late.id == last
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("restores_again", [False, full(True)])
 def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, restores_again):
     @among()

@@ -108,7 +108,7 @@ def test_a_holder_that_lost_its_disk_takes_its_share_back(seed: int) -> None:
     simulate(main, seed)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_an_empty_node_fetches_only_its_share_although_it_learns_of_the_others_late(monkeypatch):
     absorb, fetch_into, fetched = Members.absorb, Fetcher.fetch_into, set()
 

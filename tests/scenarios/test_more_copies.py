@@ -39,6 +39,7 @@ async def least_copies(circle, names=HOLDERS):
     return min((await copies(circle, names)).values())
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("after", [0.0, 0.001, 0.01, 0.05, 0.2, 1.0])
 def test_the_copies_are_made_although_the_power_fails_meanwhile(after):
     async def main(world):
@@ -57,6 +58,7 @@ def test_the_copies_are_made_although_the_power_fails_meanwhile(after):
     simulate(main, 1)
 
 
+@pytest.mark.full
 def test_holders_keep_up_the_new_number_without_the_owner():
     async def main(world):
         circle, _ = await stored_once(world)

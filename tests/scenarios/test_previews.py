@@ -271,6 +271,7 @@ def test_the_last_copies_of_other_members_are_told(among):
         assert left.left and left.loss.others == (cats,) and left.loss.names == ("own",)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("act", ["leave", "interrupted leave", "evict"])
 def test_what_is_refused_changes_no_count(among, act):
     @among("ann ben cat")

@@ -56,6 +56,7 @@ async def copies(client):
     return [(one.version.id, one.durable, one.wanted, one.offloaded) for one in found]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("how", ["shed", "offloaded"])
 def test_compaction_keeps_the_copies_and_leaves_no_pack_on_this_disk(how):
     async def main(world):

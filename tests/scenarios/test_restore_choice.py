@@ -51,6 +51,7 @@ def test_imported_snapshots_outlive_compaction_and_reconciliation_and_free_their
         assert (await net.health()).safety == "safe"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("lost", ["file", "leaf", "listing"])
 def test_a_damaged_backup_gives_what_it_has_fails_and_names_the_newest_readable_one(among, lost):
     @among()

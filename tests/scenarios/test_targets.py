@@ -280,6 +280,7 @@ def test_a_full_target_keeps_the_last_versions_of_files_that_were_replaced_or_mo
         assert await ann.recovered() == finished
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("at_once", [True, False], ids=["changed at once", "changed later"])
 def test_a_full_target_keeps_the_last_version_of_a_file_that_was_renamed_and_changed(tell, at_once):
     @tell
@@ -314,6 +315,7 @@ def test_a_full_target_keeps_a_snapshot_whose_files_compaction_has_packed_again(
         assert await ann.recovered() == finished
 
 
+@pytest.mark.full
 def test_removed_files_make_room_on_a_full_target_only_on_request(tell):
     @tell
     async def story(ann):

@@ -70,7 +70,7 @@ async def test_a_folder_is_added_once_and_never_takes_the_name_of_another(tmp_pa
         assert await add_backup(ann, "~/Pictures/raw") == "raw"
 
 
-@pytest.mark.gate
+@pytest.mark.full
 async def test_the_empty_folder_of_a_new_computer_does_not_take_the_place_of_the_lost_one(tmp_path, user):
     async with household(tmp_path) as house:
         ann = await house.connect("ann")

@@ -36,6 +36,7 @@ async def after_the_loss(tmp_path, *, replaced=True, large=False):
         yield house, new
 
 
+@pytest.mark.full
 async def test_what_is_deleted_after_a_restore_leaves_the_view_and_nothing_is_stored_again(tmp_path):
     async with after_the_loss(tmp_path, large=True) as (_, new):
         docs = await restored(new, "docs", tmp_path / "new")
@@ -81,6 +82,7 @@ async def test_a_second_restore_that_is_interrupted_makes_no_file_deleted(tmp_pa
         assert (removed, staying["docs/in/d"]) == ([], "unrestored")
 
 
+@pytest.mark.full
 async def test_only_a_restore_to_this_very_place_counts_and_one_from_a_snapshot_does(tmp_path):
     async with after_the_loss(tmp_path) as (_, new):
         elsewhere = await restored(new, "docs", tmp_path / "elsewhere")
@@ -91,6 +93,7 @@ async def test_only_a_restore_to_this_very_place_counts_and_one_from_a_snapshot_
         assert await mirror(new, docs) == (["docs/a"], {})
 
 
+@pytest.mark.full
 async def test_files_of_a_computer_that_is_not_replaced_stay_until_it_is(tmp_path):
     async with after_the_loss(tmp_path, replaced=False) as (_, new):
         docs = await restored(new, "docs", tmp_path / "new")
@@ -101,6 +104,7 @@ async def test_files_of_a_computer_that_is_not_replaced_stay_until_it_is(tmp_pat
         assert await mirror(new, docs) == (["docs/a"], {})
 
 
+@pytest.mark.full
 async def test_a_look_at_the_files_in_another_place_does_not_end_the_mirror(tmp_path):
     async with after_the_loss(tmp_path) as (_, new):
         docs = await restored(new, "docs", tmp_path / "new")

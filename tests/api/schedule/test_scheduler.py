@@ -179,7 +179,7 @@ def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(
     run(life())
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_folder_whose_disk_hangs_holds_up_no_other_for_long(tmp_path: Path) -> None:
     async def life() -> None:
         letters = Folders(Wall())

@@ -87,6 +87,7 @@ async def read_gone(house, connection, snapshot, target):
     return target.read_bytes()
 
 
+@pytest.mark.full
 async def test_rules_take_the_snapshots_of_both_computers_for_one_series(tmp_path):
     async with after_the_loss(tmp_path) as (_, new, _):
         await make_snapshot(new, "docs")
@@ -102,6 +103,7 @@ async def test_rules_take_the_snapshots_of_both_computers_for_one_series(tmp_pat
         assert await kept(KeepRules(within=30 * DAY)) == [True, True, True]  # the time without a computer is a pause
 
 
+@pytest.mark.full
 async def test_forgetting_frees_the_space_though_the_old_list_was_merged(tmp_path):
     async with after_the_loss(tmp_path) as (_, new, _):
         await revoke(new, "ann")
@@ -112,6 +114,7 @@ async def test_forgetting_frees_the_space_though_the_old_list_was_merged(tmp_pat
         await until_released(new, claims)
 
 
+@pytest.mark.full
 async def test_a_file_is_taken_out_of_them_and_they_keep_their_name_time_and_other_files(tmp_path):
     async with after_the_loss(tmp_path) as (house, new, old):
         await revoke(new, "ann")
@@ -128,6 +131,7 @@ async def test_a_file_is_taken_out_of_them_and_they_keep_their_name_time_and_oth
         assert await read_gone(house, new, after[0], tmp_path / "back") == LARGE
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("copies", [1, 3], ids=["they had their copies", "the network is too small"])
 async def test_they_stay_as_they_are_while_new_claims_have_fewer_copies(tmp_path, copies):
     async with household(tmp_path) as house:
@@ -156,6 +160,7 @@ async def test_they_stay_as_they_are_while_new_claims_have_fewer_copies(tmp_path
             assert await shown(new) == [left]
 
 
+@pytest.mark.full
 async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path, monkeypatch):
     async with after_the_loss(tmp_path) as (house, new, _):
         other = await house.recover("other")

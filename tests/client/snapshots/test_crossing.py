@@ -210,7 +210,7 @@ async def test_the_other_snapshots_are_read_if_the_file_of_one_is_lost(
         assert [one.id[:8] for one in named] == [first.id[:8], second.id[:8]] and named[0].lost
 
 
-@pytest.mark.gate
+@pytest.mark.full
 async def test_a_longer_series_is_rewritten_with_no_more_heads(tmp_path):
     heads = []
     for length in (2, 6):

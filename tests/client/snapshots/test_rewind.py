@@ -217,7 +217,7 @@ async def test_claims_that_were_released_behind_the_catalog_are_made_again(world
     assert await ann.lasts("new") == BEFORE
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("limit", ["owner_limit", "capacity"])
 def test_a_holder_that_takes_nothing_new_gives_back_its_bin(limit):
     async def main(world):

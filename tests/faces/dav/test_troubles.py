@@ -53,6 +53,7 @@ def test_what_succeeded_outlives_the_computer_and_nothing_succeeds_alone(tmp_pat
         assert drive.history("a") == {1: b"old", 2: b"not locked"}
 
 
+@pytest.mark.full
 def test_locked_keys_are_a_refusal_with_its_reason_and_the_address_is_remembered(tmp_path):
     home, file = tmp_path / "ann", tmp_path / "passphrase"
     capsa.create_home(home, name="Ann", copies=0, passphrase="open sesame")

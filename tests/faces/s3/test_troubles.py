@@ -81,6 +81,7 @@ def test_http_refuses_a_file_that_no_holder_takes_unless_it_is_not_to_wait_or_no
         assert ask("DELETE", "d/a").status == 200
 
 
+@pytest.mark.full
 def test_locked_keys_are_a_refusal_with_its_reason(tmp_path):
     home, file = tmp_path / "ann", tmp_path / "passphrase"
     capsa.create_home(home, name="Ann", copies=0, passphrase="open sesame")

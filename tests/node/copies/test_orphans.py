@@ -88,7 +88,7 @@ async def test_what_was_removed_is_not_copied_again(tmp_path: Path) -> None:
             assert not await eye.proven("bob", blocks) and not await eye.proven("cid", blocks)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 async def test_an_outdated_node_that_keeps_nothing_is_not_sent_it_again_and_again(tmp_path: Path) -> None:
     """It may know that the file was removed, and cannot say so."""
     source = write(tmp_path / "film.bin", noise(30_000))

@@ -57,7 +57,7 @@ def forgetting(config: NodeConfig) -> Lie:
     return forget
 
 
-@pytest.mark.gate
+@pytest.mark.full
 async def test_a_node_that_lost_everything_too_often_is_tried_again_later(tmp_path: Path) -> None:
     """Its disk may have been replaced: as it holds nothing, it could prove nothing for ever."""
     source = write(tmp_path / "film.bin", noise(5_000))

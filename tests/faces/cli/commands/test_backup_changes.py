@@ -65,6 +65,7 @@ def reasons(ann):
     return " ".join(run(ann.home, "status", environment={"HOME": str(ann.folder)}).last["reasons"])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("size", "grows"), [(5, False), (5, True), (1_500_000, False), (1_500_000, True)])
 def test_a_file_that_keeps_changing_is_stored_and_named_and_its_clean_version_kept(ann, monkeypatch, size, grows):
     clean = ann.backup()["snapshot"]["id"]
@@ -175,6 +176,7 @@ def test_restore_and_the_mount_include_what_a_watched_folder_stored_since_its_sn
     assert read("then/docs") == {"a": "a", "sub/c": "c"}
 
 
+@pytest.mark.full
 def test_a_file_that_goes_from_a_watched_folder_does_not_come_back_beside_newer_ones(ann, monkeypatch):
     monkeypatch.setenv("HOME", str(ann.folder))
     regular = ann.backup("--watch", "--keep-last", "3")["snapshot"]["id"]
@@ -192,6 +194,7 @@ def test_a_file_that_goes_from_a_watched_folder_does_not_come_back_beside_newer_
     assert any("docs/journal 0" in ann.keys("--at", one) for one in ids)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("change", ["a", "new"])
 def test_a_change_in_a_watched_folder_that_was_undone_is_not_restored(ann, monkeypatch, change):
     monkeypatch.setenv("HOME", str(ann.folder))

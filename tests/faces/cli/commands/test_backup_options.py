@@ -104,6 +104,7 @@ def test_a_single_file_has_a_schedule_snapshots_and_a_name_of_its_own(ann, monke
     assert read(ann.docs) == {"a": "later", "b": "b", "sub/c": "c"}
 
 
+@pytest.mark.full
 def test_the_output_of_a_command_has_snapshots_and_keep_rules_unless_it_fails(ann, monkeypatch):
     dump = ("backup", "--as", "dumps/shop.sql")
     ann(*dump, "--daily", "03:00", "--keep-last", "2", "--stdin-from", "cat", "docs/a")

@@ -105,7 +105,7 @@ def leave_stubs(ann, cloud):
     return []
 
 
-@pytest.mark.parametrize("evict", [evict_files, evict_folder, leave_stubs])
+@pytest.mark.parametrize("evict", few([evict_files, evict_folder, leave_stubs]))
 def test_placeholders_keep_their_versions_night_after_night(ann, cloud, monkeypatch, evict):
     ann.backup()
     not_backed_up = evict(ann, cloud)
@@ -233,7 +233,7 @@ def move_into_unlisted_folder(ann, cloud):
     cloud.evict("sub")
 
 
-@pytest.mark.parametrize("change", [edit_and_rename, move_into_unlisted_folder])
+@pytest.mark.parametrize("change", few([edit_and_rename, move_into_unlisted_folder]))
 def test_no_file_counts_as_deleted_until_placeholders_are_acknowledged(ann, cloud, change):
     ann.backup()
     change(ann, cloud)
@@ -268,8 +268,8 @@ def test_a_file_that_is_excluded_leaves_the_snapshots_beside_an_unacknowledged_p
     assert restored(ann, code=1) == {"a": "a", "sub/c": "c"}
 
 
-@pytest.mark.parametrize("new_name", ["moved", "other/sub"])
-@pytest.mark.parametrize("has_cache", [True, False])
+@pytest.mark.parametrize("new_name", few(["moved", "other/sub"]))
+@pytest.mark.parametrize("has_cache", few([True, False]))
 def test_a_renamed_folder_that_is_not_listed_keeps_its_content_under_the_old_name(ann, cloud, new_name, has_cache):
     write(ann.docs, {"deleted/d": "d", "other/e": "e"})
     os.utime(ann.docs / "deleted", (1e9, 1e9))

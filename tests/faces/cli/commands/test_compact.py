@@ -78,7 +78,7 @@ def test_a_backup_is_compressed_and_every_size_comes_back(ann):
     assert Path("part").read_bytes() == text(5120000, 5120000)[2000000:3000001]
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @pytest.mark.parametrize("index", ["kept", "deleted", "garbled"])
 def test_stored_content_is_not_sent_again(ann, index):
     large = text(1, 3000 * KIB)
@@ -133,7 +133,7 @@ def test_the_setting_turns_packs_off(ann):
     assert not listed(ann)["docs/large"]["movable"]
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_packed_file_is_copied_renamed_removed_and_restored_by_itself(ann):
     write(ann.docs, {"small": text(1, 9 * KIB), "large": text(2, 5000 * KIB)})
     ann.backup()
@@ -297,7 +297,7 @@ def test_verify_names_the_files_of_a_lost_pack_and_the_next_backup_stores_them_a
     assert restored(ann) == read(ann.docs)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_compact_frees_nothing_that_costs_more_in_snapshots(ann):
     write(ann.docs, {f"many/{number}": text(number, 2000) for number in range(1200)})
     ann.backup()

@@ -104,7 +104,7 @@ def test_resume_points_to_restore_while_no_member_is_online(ann, ben):
     assert ann.restored() == read(ann.docs)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_disk_that_was_left_behind_is_continued_but_its_empty_mount_point_is_not(ann):
     second = lose_with_two_disks(ann)
     assert left_behind(ann) == ["second"]
@@ -123,7 +123,7 @@ def test_a_disk_that_was_left_behind_is_continued_but_its_empty_mount_point_is_n
     assert ann("resume").last["targets"] == []
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_forgotten_disk_stays_forgotten_on_the_next_replacement(ann):
     second = lose_with_two_disks(ann)
     before, [target] = files_of(second), ann("status").last["targets_left_behind"]

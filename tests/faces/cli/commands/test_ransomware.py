@@ -153,7 +153,7 @@ class Locked:
         return " ".join(run(self.home, "status").last["reasons"])
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_a_mass_change_that_a_backup_noticed_is_reported_with_locked_keys_until_it_is_acknowledged(tmp_path):
     ann = Locked(tmp_path)
     (tmp_path / "usb").mkdir()

@@ -41,6 +41,7 @@ def interrupted(ann, monkeypatch):
     return snapshot, before
 
 
+@pytest.mark.full
 def test_an_interrupted_restore_continues_with_its_snapshot_while_backups_go_on(ann, interrupted):
     snapshot, before = interrupted
     assert "The restore of docs" in reasons(ann)

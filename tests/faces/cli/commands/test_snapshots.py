@@ -86,6 +86,7 @@ def test_snapshots_are_forgotten_by_name_or_by_rules(network: Network, tmp_path:
     assert [line["version"] for line in run_well(network.ann, "history", "rules/file").documents] == [4, 3]
 
 
+@pytest.mark.full
 @pytest.mark.steady
 def test_only_older_versions_that_no_other_snapshot_shows_go_with_one(network: Network, tmp_path: Path) -> None:
     folder = tmp_path / "old"
@@ -112,6 +113,7 @@ def test_only_older_versions_that_no_other_snapshot_shows_go_with_one(network: N
     assert [(line["key"], line["size"]) for line in gone] == [("old/never shown", 2), ("old/shown twice", 1)]
 
 
+@pytest.mark.full
 @pytest.mark.steady
 def test_what_is_removed_is_named_where_snapshots_show_it_and_goes_there_too(network: Network, tmp_path: Path) -> None:
     for number in range(3):

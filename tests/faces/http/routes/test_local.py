@@ -73,6 +73,7 @@ def test_a_key_is_shown_once_and_ends_at_once(site):
     assert refused.status == 400 and b"--" not in refused.body
 
 
+@pytest.mark.full
 def test_backups_keep_their_way_to_the_keys_when_the_passphrase_changes(site):
     def put(what, **body):
         return site.local("PUT", f"/settings/{what}", body).status
