@@ -12,6 +12,7 @@ from blake3 import blake3
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets.order import Order, Restored
 from capsa.client.gets.restore import Restorer
+from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.encryption import seal
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER, MEDIA_TYPE_LINK, BlockRef, Kind, Root
@@ -94,6 +95,7 @@ class Vault:
         overwrite: bool = False,
         all_links: bool = False,
         heard: Callable[[Restored], None] = lambda restored: None,
+        progress: Progress = ignore_progress,
     ) -> dict[str, Restored]:
         """What became of each key; `heard` is told first."""
         outcomes: dict[str, Restored] = {}
@@ -105,7 +107,7 @@ class Vault:
 
         workers = ThreadWorkers()
         try:
-            order = Order(Selection.of(prefix), target, overwrite, report, all_links=all_links)
+            order = Order(Selection.of(prefix), target, overwrite, report, all_links=all_links, progress=progress)
             await Restorer(self, order, workers=workers, shape=SMALL, patience=0.3).restore(self.ordered)
         finally:
             workers.close()

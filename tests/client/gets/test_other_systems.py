@@ -55,6 +55,14 @@ async def test_no_file_gets_its_name_or_keeps_its_bytes_after_a_failed_flush(tmp
     assert (sum(bool(one.error) for one in outcomes.values()), [*tmp_path.iterdir()]) == (20, [])
 
 
+async def test_small_files_count_as_progress_on_systems_without_unnamed_files(tmp_path, monkeypatch):
+    monkeypatch.setattr(batch, "may_be_unnamed", lambda folder: False)
+    vault, sizes = twenty_files(), []
+    vault.file("large", bytes(range(256)) * 100)
+    await vault.restore(tmp_path, progress=sizes.append)
+    assert sum(sizes) == 20 * len(b"text") + 25_600
+
+
 async def test_a_placeholder_is_neither_opened_nor_replaced_nor_deleted(tmp_path, monkeypatch):
     vault = Vault()
     vault.file("same", b"text")

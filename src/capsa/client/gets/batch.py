@@ -66,7 +66,9 @@ class PendingFile(Struct):
     """The encrypted chunks of a packed file that is written in one go, once they are cut out of their packs."""
     content: Sequence[bytes] = ()
     part: PartFile | None = None
-    """The part file into which any other large file is streamed."""
+    """The part file of a large file, and of a small one that cannot be written as an unnamed file."""
+    is_streamed: bool = False
+    """Whether the content is written as it arrives, which reports its own progress."""
     is_new: bool = False
     error: CapsaError | None = None
 
@@ -155,7 +157,7 @@ class BatchWriter:
             file.pieces = dict.fromkeys(root.entries)
         else:
             folder = self.tree.open(file.place.folders, make=True)
-            file.part = self._open_part(file, folder)
+            file.part, file.is_streamed = self._open_part(file, folder), True
             file.part.sparse = file.outfit.is_sparse
 
     def _make_hard_link(self, file: PendingFile, first: RestoredName) -> None:

@@ -197,7 +197,7 @@ class Restorer:
             await run(Lane.DISK, writer.open_all, files, blocks)
             await self._fetch_pieces(files, blocks)
             del blocks
-            await concurrently(self._stream(one, on_written) for one in files if one.part)
+            await concurrently(self._stream(one, on_written) for one in files if one.is_streamed)
             await run(Lane.DISK, writer.commit_all, files)
         finally:
             await wait_uncancelled(asyncio.ensure_future(run(Lane.DISK, writer.close_all, files)))
@@ -277,7 +277,7 @@ class Restorer:
 
     def _report(self, files: Sequence[PendingFile], seconds: float) -> None:
         reported: CapsaError | None = None
-        self._order.progress(sum(file.version.size for file in files if not (file.error or file.part)))
+        self._order.progress(sum(file.version.size for file in files if not (file.error or file.is_streamed)))
         for file in files:
             if file.error is not None:
                 self._note_error(file.error)
