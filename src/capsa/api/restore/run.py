@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack, aclosing, closing, suppress
 from dataclasses import replace as with_fields
 from functools import partial
@@ -45,17 +45,19 @@ from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.jobs import Job, Progress, PutOptions, ignore_progress
 from capsa.client.scan.walk import job_at, shown
 from capsa.core.catalog.notes import read_attributes
+from capsa.core.files.caps import Cap, parse_cap
 from capsa.core.files.filenames import spell_exactly
 from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
-from capsa.runtime import Lane
+from capsa.runtime import Lane, in_parallel
 
 SAVED: Final = "before-restore"
 """The folder in which a restore stores what it replaces."""
 _TICK_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
+_READ_BACK_AT_ONCE: Final = 4
 
 
 async def restore_folder(
@@ -182,6 +184,8 @@ class _Writer:
         self._compared_ns = 0
         self._replaceable: dict[str, int | None] = {}
         """The keys of the files that may be overwritten, with the time of the last change that was saved."""
+        self._unreadable: dict[Path, CapsaError] = {}
+        """Why the saved copies of these files could not be read back."""
         self.has_work_left = False
         """Whether a file is missing that a repeat may bring."""
 
@@ -224,7 +228,7 @@ class _Writer:
         with closing(TargetTree(self._plan.path.parent)) as tree:
             for job in sorted(deleted, key=lambda job: -len(job.path)):  # what is in a folder before the folder
                 if not (job.folder_metadata or Path(job.path) in safe):
-                    self._tally.fail(job.key, _unsaved(job.path))
+                    self._tally.fail(job.key, self._unsaved(Path(job.path)))
                 elif await self._remove(tree, opened, job.key, Path(job.path)):
                     self._done.deleted += not job.folder_metadata
             for key in sorted(found.obstacles):
@@ -282,12 +286,38 @@ class _Writer:
                 job = job_at(str(path), SEPARATOR.join((top, *parts)), reader)
                 jobs[job.key] = job
         sources = PutSources(streams=[*jobs.values()])
-        saved, local_copy = set(), await wants_local_copy(connection, sources, "auto")
-        async for result in put_sources(connection, sources, PutOptions(new_version=True, local_copy=local_copy)):
-            if isinstance(result, StoredFile):
-                saved.add(Path(jobs[result.key].path))
-                self._done.saved = top
+        options = PutOptions(new_version=True, local_copy=await wants_local_copy(connection, sources, "auto"))
+        caps = {
+            Path(jobs[result.key].path): parse_cap(result.cap)
+            async for result in put_sources(connection, sources, options)
+            if isinstance(result, StoredFile)
+        }
+        await self._read_back(caps)
+        if saved := caps.keys() - self._unreadable.keys():
+            self._done.saved = top
         return saved
+
+    async def _read_back(self, caps: Mapping[Path, Cap]) -> None:
+        """Note which saved files cannot be read now.
+
+        Deduplication lets a saved file rely on blocks that are damaged, or only on a target that is absent. The file on
+        the disk may then be the last good copy of that content.
+        """
+        reader = self._connection.reader(listed=True)
+
+        async def read_back(path: Path) -> None:
+            try:
+                await reader.read_back(caps[path])
+            except CapsaError as error:
+                self._unreadable[path] = error
+
+        await in_parallel(read_back, caps, _READ_BACK_AT_ONCE)
+
+    def _unsaved(self, path: Path) -> RefusedError:
+        message = f"{shown(str(path))} could not be backed up first, so it was left unchanged."
+        if (cause := self._unreadable.get(path)) is not None:
+            return RefusedError(f"{message} {cause.message}", cause.hint or "Run the command again.")
+        return RefusedError(message, "Add --no-backup if it may be lost.")
 
     async def _remove(self, tree: TargetTree, opened: OpenedFolders, key: str, path: Path) -> bool:
         """Remove an entry, and return whether it is gone. A folder stays if it holds what is spared, or has failed."""
@@ -314,7 +344,7 @@ class _Writer:
             return OnlineOnlyError(self._found.different[key])
         if key in self._found.different and self._overwrites and key not in self._replaceable:
             if not self._is_spared(key):
-                return _unsaved(str(self._found.different[key]))
+                return self._unsaved(self._found.different[key])
             hint = "The backup has only an older or inconsistent version of it. Add --overwrite-all to replace it."
         elif isinstance(error.__cause__, PermissionError):
             hint = "Check the permissions, then run the command again."
@@ -350,9 +380,3 @@ def _exact_part(name: str) -> str:
 
 def _change_times(paths: dict[str, Path]) -> dict[str, int | None]:
     return {key: one.st_ctime_ns if (one := status_of(path, follow=False)) else None for key, path in paths.items()}
-
-
-def _unsaved(path: str) -> RefusedError:
-    return RefusedError(
-        f"{shown(path)} could not be backed up first, so it was left unchanged.", "Add --no-backup if it may be lost."
-    )

@@ -21,7 +21,7 @@ from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.drill.link import DrillLink, Turn
-from capsa.client.gets.reader import FileReader
+from capsa.client.gets.reader import Discard, FileReader
 from capsa.client.link import HomeLink
 from capsa.client.listings.snapshots import FOLDER
 from capsa.client.needs.walk import NeededData
@@ -216,7 +216,7 @@ class Trial:
 
     async def _check(self, piece: _Piece) -> None:
         version, source, parts = piece
-        sink = _Discard()
+        sink = Discard()
         reason = await self._fetch(version, parts, sink)
         if reason is Outcome.LOST and source in self._awaited:
             reason = Outcome.WAITING
@@ -233,7 +233,7 @@ class Trial:
                 self.suspects[version.page_id.hex()] = min(sink.place, max(0, version.size - 1))
             self._miss(Miss(version.key, reason, self._snapshots.get(source, "")))
 
-    async def _fetch(self, version: VersionEntry, parts: Sequence[range], sink: _Discard) -> Outcome:
+    async def _fetch(self, version: VersionEntry, parts: Sequence[range], sink: Discard) -> Outcome:
         mark = mark_of(version, *(place for part in parts for place in (part.start, part.stop)))
         if mark in self._proven:
             return Outcome.PASSED
@@ -262,7 +262,7 @@ class Trial:
         for mark, start in marks.items():
             try:
                 if mark not in self._proven:
-                    await self._reader.read(root, _Discard(), start=start, stop=start + root.chunk_size)
+                    await self._reader.read(root, Discard(), start=start, stop=start + root.chunk_size)
                     self._proven.add(mark)
             except LostConnectionError:
                 raise
@@ -280,15 +280,6 @@ class Trial:
         """Whether the schedule of a revoked computer is lost here, too: no command lists it, or could remove it."""
         revoked = (await self._link.ask(TellDevice(record.dot.device), DeviceReport)).revoked
         return revoked and any((await self._home.gather([BlockId(record.root)])).values())
-
-
-class _Discard:
-    """Takes plaintext and keeps only how far it has come."""
-
-    place = 0
-
-    def write(self, data: memoryview, /) -> None:
-        self.place += len(data)
 
 
 def _reason_of(error: Exception) -> Outcome:

@@ -45,6 +45,15 @@ class Writable(Protocol):
     def write(self, data: memoryview, /) -> object: ...
 
 
+class Discard:
+    """Takes plaintext and keeps only how far it has come."""
+
+    place = 0
+
+    def write(self, data: memoryview, /) -> None:
+        self.place += len(data)
+
+
 class FileReader:
     """Reads files by cap, from any source of blocks. Returns exactly the bytes that were put, or raises an error."""
 
@@ -90,6 +99,11 @@ class FileReader:
         stop = root.size if stop is None else min(stop, root.size)
         whole = start == 0 and stop == root.size
         await self._copy(root, _Sink(out, root, blake3() if whole else None), start, stop, progress)
+
+    async def read_back(self, cap: Cap) -> None:
+        """Read all of a file, link or folder, and discard it; raise as `open` and `read` if that is impossible now."""
+        if (root := await self.open(cap)).kind is Kind.FILE:
+            await self.read(root, Discard())
 
     async def fetch_to(
         self,

@@ -17,6 +17,7 @@ from capsa.faces.cli.exits import Exit
 from capsa.stores.targets.directory import DirectoryBucket
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.inprocess import run, run_well
+from tests.variants import few
 
 pytestmark = pytest.mark.gate
 DAY = 86400
@@ -105,6 +106,24 @@ def test_every_snapshot_comes_back_from_a_copy_of_the_disk_with_the_words_alone(
     [update] = ann.backup("--adopt").documents[0]["backup"]["targets"]
     assert update["state"] == "current" and update["copied"] < 100_000
     assert len(list(copy.glob("*/*/segments"))) == 1
+
+
+@pytest.mark.parametrize("name", few(["renamed", "note"]))
+def test_a_restore_spares_a_file_whose_saved_copy_is_only_on_an_absent_disk(ann, name):
+    ann.backup("--to", ann.usb, "--local-copy", "no")
+    backed_up = read(ann.docs)
+    (ann.docs / "sub/film").rename(ann.docs / name)
+    write(ann.docs, {"extra": "new, so it can be saved"})
+    plug_in = ann.unplug(ann.usb)
+    restore = ("restore", "docs", "--in-place", "--overwrite", "--delete", "--yes")
+
+    outcome = str(ann(*restore, code=Exit.FAILED))
+    assert read(ann.docs) == {"note": "first", name: film("film")}
+    assert "could not be backed up first" in outcome and "--no-backup" not in outcome
+
+    plug_in()
+    ann(*restore)
+    assert read(ann.docs) == backed_up
 
 
 def test_an_absent_disk_is_normal_until_it_is_named_or_overdue_and_its_mount_point_stays_empty(ann, days):
