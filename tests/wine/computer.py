@@ -61,10 +61,11 @@ class Computer:
                 link.unlink()
                 link.mkdir()
             self._add_random_source()
+            self._stop_server()  # the desktop that runs now was started without the graphics driver
+            self._quietly("wineserver", "--persistent")
             yield
         finally:
-            self._quietly("wineserver", "--kill")  # the server of this prefix alone
-            self._quietly("wineserver", "--wait")
+            self._stop_server()
             shutil.rmtree(self.prefix)
 
     def path(self, path: Path) -> str:
@@ -149,6 +150,11 @@ class Computer:
     def _quietly(self, *command: str) -> None:
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         subprocess.run(command, env=self._environment, check=True, timeout=PATIENCE_S, **streams)
+
+    def _stop_server(self) -> None:
+        """End the server of this prefix alone, with all its processes."""
+        self._quietly("wineserver", "--kill")
+        self._quietly("wineserver", "--wait")
 
     def _add_random_source(self) -> None:
         """Libraries that are written in Rust import ProcessPrng, which Wine 8 lacks: forward it to RtlGenRandom."""
