@@ -18,7 +18,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.claim.journal import Journal
 from capsa.client.encode.roots import is_private
-from capsa.client.files.disk_paths import is_renamed, target_of
+from capsa.client.files.disk_paths import is_renamed, status_of, target_of
 from capsa.client.files.media import own_name
 from capsa.client.gets.attributes import AttributeRules
 from capsa.client.gets.blocks import PostponedError
@@ -26,6 +26,7 @@ from capsa.client.gets.order import Comparison, Order, Restored, Wanted
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
 from capsa.client.gets.restore import Restorer
+from capsa.client.gets.target_tree import OnlineOnlyError
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.scan.jobs import Progress
 from capsa.core.catalog.entries import VersionEntry
@@ -34,6 +35,7 @@ from capsa.core.files.names import Spellings, nothing_under, spellings
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, RefusedError
+from capsa.platform.status import stub_of
 
 if TYPE_CHECKING:
     from capsa.client.gets.prefetch import Prefetcher
@@ -70,6 +72,8 @@ class Download:
     ) -> Path:
         """Fetch it, or a `span` of its bytes, completely or not at all; return where it is."""
         path = self._place(target)
+        if not overwrite and _is_behind_stub(path):
+            raise OnlineOnlyError(path)
         await self.reader.fetch_to(self.cap, self.root, path, span, overwrite=overwrite, progress=progress)
         return path
 
@@ -249,3 +253,8 @@ def _result_of(restored: Restored, as_given: str, absolute: str) -> FetchedDetai
         seconds=round(restored.seconds, 3),
         is_counted=not version.is_folder_metadata,
     )
+
+
+def _is_behind_stub(path: Path) -> bool:
+    """Whether a stub of iCloud stands for the file at a path."""
+    return (stub := stub_of(path.name)) is not None and status_of(path.parent / stub, follow=False) is not None

@@ -88,7 +88,7 @@ class DiskComparison:
         self.obstacles = set[str]()
         """Those of them that must be removed first: they are of another type, or hard links of another file."""
         self.online_only = set[str]()
-        """Those of them that are cloud placeholders, which are neither read nor replaced."""
+        """Those of them that are cloud placeholders, or behind a stub. They are neither read nor replaced."""
         self.doubtful = set[str]()
         """Those of them whose stored version was carried over from an earlier backup, or changed while it was read."""
         self.extra: list[Job] = []

@@ -62,7 +62,8 @@ def cloud(ann, monkeypatch):
     monkeypatch.setattr("capsa.client.scan.sources.RACY_NS", 0)
     monkeypatch.setattr("capsa.client.scan.walk.HAS_PLACEHOLDERS", True)
     monkeypatch.setattr("capsa.client.scan.walk.name_behind_stub", partial(name_behind_stub, system="darwin"))
-    monkeypatch.setattr("capsa.client.gets.target_tree.stub_of", partial(stub_of, system="darwin"))
+    for module in ("client.gets.target_tree", "api.files.get"):
+        monkeypatch.setattr(f"capsa.{module}.stub_of", partial(stub_of, system="darwin"))
     monkeypatch.setattr(
         "capsa.client.scan.walk.system_kind", lambda name, one: attributes.system_kind(name, *fake.of(one))
     )
@@ -370,6 +371,7 @@ def test_nothing_is_restored_under_the_name_of_a_stub(ann, cloud, command):
     assert outcome.code != 0
     assert "a is online only" in str(outcome) and "sub is online only" in str(outcome)
     assert "--delete removes" not in str(outcome)
+    assert "a is online only" in str(ann("get", "docs/a", "-o", "docs/a", code=None))
     assert read(ann.docs) == {"b": "b", **stubs}
     assert not (ann.docs / "sub").exists()
 
