@@ -4,23 +4,21 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import AsyncExitStack, aclosing, closing, suppress
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack, aclosing, closing
 from dataclasses import replace as with_fields
 from functools import partial
 from pathlib import Path
 from typing import Final
 
-from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.files.get import get_folder
-from capsa.api.files.put import put_sources
-from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import find_place, note_place
 from capsa.api.keywords import check_keywords
 from capsa.api.restore.comparison import DiskComparison
 from capsa.api.restore.places import find_key, folder_of
 from capsa.api.restore.plan import RestoreArguments, RestorePlan, RestoreSummary, plan_restore
+from capsa.api.restore.saved_files import SavedFiles
 from capsa.api.restore.tally import Report, RestoreTally
 from capsa.api.restore.visits import (
     Choice,
@@ -30,34 +28,27 @@ from capsa.api.restore.visits import (
     ignore_prefetch,
     ignore_waiting,
 )
-from capsa.api.results import FailedFile, StoredFile
+from capsa.api.results import FailedFile
 from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.snapshots.restores import dismiss_unfinished, note_begun, note_finished
-from capsa.client.files.disk_paths import encode_name, name_of, part_of, status_of
+from capsa.client.files.disk_paths import status_of
 from capsa.client.gets.attributes import AttributeRules, Outfit
 from capsa.client.gets.opened_folders import OpenedFolders
 from capsa.client.gets.order import Comparison
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
 from capsa.client.gets.target_tree import OnlineOnlyError, TargetTree, is_missing_itself
-from capsa.client.scan.attributes import AttributeReader
-from capsa.client.scan.jobs import Job, Progress, PutOptions, ignore_progress
-from capsa.client.scan.walk import job_at, shown
+from capsa.client.scan.jobs import Progress, ignore_progress
+from capsa.client.scan.walk import shown
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.files.caps import Cap, parse_cap
-from capsa.core.files.filenames import spell_exactly
-from capsa.core.files.names import SEPARATOR, folders_of, last_part
+from capsa.core.files.names import folders_of
 from capsa.core.files.restore_paths import RestorePath
-from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
-from capsa.runtime import Lane, in_parallel
+from capsa.runtime import Lane
 
-SAVED: Final = "before-restore"
-"""The folder in which a restore stores what it replaces."""
 _TICK_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
-_READ_BACK_AT_ONCE: Final = 4
 
 
 async def restore_folder(
@@ -182,10 +173,9 @@ class _Writer:
         self._tally = tally
         self._found = DiskComparison(connection, plan)
         self._compared_ns = 0
-        self._replaceable: dict[str, int | None] = {}
-        """The keys of the files that may be overwritten, with the time of the last change that was saved."""
-        self._unreadable: dict[Path, CapsaError] = {}
-        """Why the saved copies of these files could not be read back."""
+        self._saved = SavedFiles(self._connection, plan)
+        self._replaceable: dict[str, Path] = {}
+        """The files that may be overwritten unless they are edited, by their keys."""
         self.has_work_left = False
         """Whether a file is missing that a repeat may bring."""
 
@@ -221,14 +211,16 @@ class _Writer:
         deleted = found.extra if self._options.get("delete") else []
         for key, error in found.unlisted.items() if self._options.get("delete") else ():
             self._tally.fail(key, error)
-        safe = await self._save({*replaced.values(), *(Path(job.path) for job in deleted if not job.folder_metadata)})
-        replaced = {key: path for key, path in replaced.items() if path in safe}
+        paths = {*replaced.values(), *(Path(job.path) for job in deleted if not job.folder_metadata)}
+        await self._saved.save(paths, store=self._options.get("backup", True))
+        replaced = {key: path for key, path in replaced.items() if path in self._saved}
+        self._replaceable = replaced
         for folder in found.read_only:
             await workers.run(Lane.DISK, opened.open, folder)
         with closing(TargetTree(self._plan.path.parent)) as tree:
             for job in sorted(deleted, key=lambda job: -len(job.path)):  # what is in a folder before the folder
-                if not (job.folder_metadata or Path(job.path) in safe):
-                    self._tally.fail(job.key, self._unsaved(Path(job.path)))
+                if not (job.folder_metadata or Path(job.path) in self._saved):
+                    self._tally.fail(job.key, self._saved.refusal(Path(job.path)))
                 elif await self._remove(tree, opened, job.key, Path(job.path)):
                     self._done.deleted += not job.folder_metadata
             for key in sorted(found.obstacles):
@@ -238,13 +230,10 @@ class _Writer:
                 elif await self._remove(tree, opened, key, replaced[key]):
                     found.obstacles.remove(key)
         await workers.run(Lane.DISK, opened.close, found.is_restored_folder)  # these get their stored modes at the end
-        self._replaceable = await workers.run(Lane.DISK, _change_times, replaced)
 
     async def write(self, blocks: Prefetcher, progress: Progress) -> None:
-        """Write the files whose blocks can be had now, but overwrite none that was edited during a wait."""
+        """Write the files whose blocks can be had now, but overwrite none that was edited since it was saved."""
         options, plan, found = self._options, self._plan, self._found
-        times = await self._connection.workers.run(Lane.DISK, _change_times, found.different)
-        replaceable = {key for key, time in self._replaceable.items() if times[key] == time}
         results = get_folder(
             self._connection,
             (self._done.key,),
@@ -254,7 +243,7 @@ class _Writer:
             name=plan.path.name,
             numeric_ids=options.get("numeric_ids", False),
             privileged=options.get("privileged", False),
-            compared=Comparison(found.same, replaceable, self._compared_ns),
+            compared=Comparison(found.same, self._may_replace, self._compared_ns),
             wanted=lambda version: version.key not in found.obstacles and plan.filter.wants(version),
             prefetcher=blocks,
             progress=progress,
@@ -274,50 +263,9 @@ class _Writer:
             key in self._found.doubtful and not self._options.get("overwrite_all")
         )
 
-    async def _save(self, paths: set[Path]) -> set[Path]:
-        """Store what is to be replaced or deleted; return the paths of those that may go now."""
-        if not paths or not self._options.get("backup", True):
-            return paths
-        connection, reader, jobs = self._connection, AttributeReader(), dict[str, Job]()
-        top = f"{await _new_saved_folder(connection)}{SEPARATOR}{last_part(self._done.key)}"
-        for path in sorted(paths):
-            with suppress(OSError):  # then it is not replaced
-                parts = map(_exact_part, path.relative_to(self._plan.path).parts)
-                job = job_at(str(path), SEPARATOR.join((top, *parts)), reader)
-                jobs[job.key] = job
-        sources = PutSources(streams=[*jobs.values()])
-        options = PutOptions(new_version=True, local_copy=await wants_local_copy(connection, sources, "auto"))
-        caps = {
-            Path(jobs[result.key].path): parse_cap(result.cap)
-            async for result in put_sources(connection, sources, options)
-            if isinstance(result, StoredFile)
-        }
-        await self._read_back(caps)
-        if saved := caps.keys() - self._unreadable.keys():
-            self._done.saved = top
-        return saved
-
-    async def _read_back(self, caps: Mapping[Path, Cap]) -> None:
-        """Note which saved files cannot be read now.
-
-        Deduplication lets a saved file rely on blocks that are damaged, or only on a target that is absent. The file on
-        the disk may then be the last good copy of that content.
-        """
-        reader = self._connection.reader(listed=True)
-
-        async def read_back(path: Path) -> None:
-            try:
-                await reader.read_back(caps[path])
-            except CapsaError as error:
-                self._unreadable[path] = error
-
-        await in_parallel(read_back, caps, _READ_BACK_AT_ONCE)
-
-    def _unsaved(self, path: Path) -> RefusedError:
-        message = f"{shown(str(path))} could not be backed up first, so it was left unchanged."
-        if (cause := self._unreadable.get(path)) is not None:
-            return RefusedError(f"{message} {cause.message}", cause.hint or "Run the command again.")
-        return RefusedError(message, "Add --no-backup if it may be lost.")
+    def _may_replace(self, key: str) -> bool:
+        """Whether the file of a key is saved, and has not been edited since. This runs on a lane."""
+        return key in self._replaceable and not self._saved.is_edited(self._replaceable[key])
 
     async def _remove(self, tree: TargetTree, opened: OpenedFolders, key: str, path: Path) -> bool:
         """Remove an entry, and return whether it is gone. A folder stays if it holds what is spared, or has failed."""
@@ -326,6 +274,8 @@ class _Writer:
         def remove() -> None:
             if folders:
                 opened.open(str(path.parent))
+            if path in self._saved and self._saved.is_edited(path):
+                raise RefusedError(f"{shown(str(path))} changed during the restore.", "Run the command again.")
             tree.remove(RestorePath(tuple(folders), name, 1))
 
         try:
@@ -344,7 +294,7 @@ class _Writer:
             return OnlineOnlyError(self._found.different[key])
         if key in self._found.different and self._overwrites and key not in self._replaceable:
             if not self._is_spared(key):
-                return self._unsaved(self._found.different[key])
+                return self._saved.refusal(self._found.different[key])
             hint = "The backup has only an older or inconsistent version of it. Add --overwrite-all to replace it."
         elif isinstance(error.__cause__, PermissionError):
             hint = "Check the permissions, then run the command again."
@@ -363,20 +313,3 @@ def _may_pass(error: CapsaError) -> bool:
         return isinstance(error.__cause__, PermissionError)
     is_unsupported = getattr(error.__cause__, "errno", None) == errno.ENOTSUP  # as a link on Windows
     return not (is_unsupported or isinstance(error, IntegrityError | NotFoundError))
-
-
-async def _new_saved_folder(connection: HomeConnection) -> str:
-    """Return a folder that no earlier restore has saved files in."""
-    contents, second = await connection.contents(), connection.clock.now()
-    while await contents.is_folder(folder := f"{SAVED}{SEPARATOR}{rfc3339(second).replace(':', '')}"):
-        second += 1
-    return folder
-
-
-def _exact_part(name: str) -> str:
-    """Return a part of a key that stands for this very name: the folders of saved files have no entries."""
-    return part if name_of(part := part_of(name)) == name else spell_exactly(encode_name(name))
-
-
-def _change_times(paths: dict[str, Path]) -> dict[str, int | None]:
-    return {key: one.st_ctime_ns if (one := status_of(path, follow=False)) else None for key, path in paths.items()}

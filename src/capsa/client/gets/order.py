@@ -54,11 +54,11 @@ class Comparison(Struct, frozen=True):
     """The result of comparing the files on the disk with the stored ones.
 
     The keys in `same` match, unless their files changed after `since_ns`.
-    Only the keys in `replaceable` may be overwritten.
+    `may_replace` is asked, on a lane, before the file of a key is overwritten.
     """
 
     same: Container[str]
-    replaceable: Container[str]
+    may_replace: Callable[[str], bool]
     since_ns: int
 
 
@@ -112,7 +112,7 @@ class Order:
 
     def may_replace(self, key: str) -> bool:
         """Whether what is in the place of a key may be overwritten."""
-        return self.overwrite and (self.compared is None or key in self.compared.replaceable)
+        return self.overwrite and (self.compared is None or self.compared.may_replace(key))
 
     @property
     def renews(self) -> bool:

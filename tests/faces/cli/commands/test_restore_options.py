@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import io
 import os
+import random
 import shutil
 import subprocess
 import sys
@@ -16,6 +17,8 @@ import pytest
 
 import capsa
 from capsa.client.gets import target_file
+from capsa.client.gets.batch import BatchWriter
+from capsa.client.gets.reader import FileReader
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
 from tests.faces.cli.commands.test_backup_changes import reasons, store_changes
@@ -128,6 +131,51 @@ def test_the_restore_of_one_file_does_not_hide_a_disk_that_is_not_mounted(ann, m
     ann.docs.rename("away")
     ann.docs.mkdir()
     ann("backup", "docs", code=7)
+
+
+def test_files_that_are_edited_after_they_were_saved_are_neither_replaced_nor_deleted(ann, monkeypatch):
+    ann.backup()
+    write(ann.docs, {"a": "saved", "b": "saved", "extra": "saved", "other": "saved"})
+    for name in ("b", "other"):  # removing these names changes the status of the files, but is no edit
+        (ann.docs / f"{name} again").hardlink_to(ann.docs / name)
+    read_back = FileReader.read_back
+
+    async def edit_meanwhile(reader, cap):
+        await read_back(reader, cap)
+        write(ann.docs, {"a": "edited since", "extra": "edited since"})
+
+    monkeypatch.setattr(FileReader, "read_back", edit_meanwhile)
+    outcome = ann("restore", "docs", "--in-place", "--overwrite", "--delete", "--yes", code=1)
+    assert read(ann.docs) == AS_IT_WAS | {"a": "edited since", "extra": "edited since"}
+    assert str(outcome.documents).count("changed during the restore") >= 2
+
+
+def test_a_file_that_is_edited_while_others_are_restored_is_not_replaced(ann, monkeypatch):
+    ann.backup()
+    write(ann.docs, {"a": "saved"})
+    look_all = BatchWriter.look_all
+
+    def edit_first(writer, files):
+        write(ann.docs, {"a": "edited since"})
+        look_all(writer, files)
+
+    monkeypatch.setattr(BatchWriter, "look_all", edit_first)
+    ann("restore", "docs", "--in-place", "--overwrite", "--yes", code=1)
+    assert read(ann.docs) == AS_IT_WAS | {"a": "edited since"}
+
+
+def test_a_renamed_file_whose_stored_block_is_damaged_is_deleted_only_once_it_is_stored_again(ann):
+    (ann.docs / "film").write_bytes(film := random.Random(1).randbytes(3_000_000))
+    ann.backup()
+    (ann.docs / "film").rename(ann.docs / "renamed")
+    with max(ann.home.rglob("segments/*"), key=lambda path: path.stat().st_size).open("r+b") as segment:
+        segment.seek(1_500_000)
+        segment.write(b"rot" * 30)
+    restore = ("restore", "docs", "--in-place", "--delete", "--yes")
+    assert "has a damaged block" in str(ann(*restore, code=None))
+    assert (ann.docs / "renamed").read_bytes() == film
+    ann(*restore)
+    assert (ann.docs / "film").read_bytes() == film and not (ann.docs / "renamed").exists()
 
 
 def test_another_type_in_the_way_leaves_no_unfinished_restore_and_goes_with_delete(ann):

@@ -16,7 +16,8 @@ from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.restore.choice import describe_flaws, describe_left_out, describe_readable, describe_unasked
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
-from capsa.api.restore.run import SAVED, dismiss_restore, restore_folder
+from capsa.api.restore.run import dismiss_restore, restore_folder
+from capsa.api.restore.saved_files import SAVED
 from capsa.api.restore.tar import restore_as_tar
 from capsa.api.results import FailedFile
 from capsa.core.ids import format_id

@@ -1,0 +1,127 @@
+"""Store the files that a restore is to replace or delete, and tell which of them may go."""
+
+from __future__ import annotations
+
+import stat
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.files.put import put_sources
+from capsa.api.files.sources import PutSources
+from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.plan import RestorePlan
+from capsa.api.results import StoredFile
+from capsa.client.files.disk_paths import encode_name, name_of, part_of, status_of
+from capsa.client.scan.attributes import AttributeReader
+from capsa.client.scan.jobs import Job, PutOptions
+from capsa.client.scan.walk import job_at, shown
+from capsa.core.files.caps import Cap, parse_cap
+from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.names import SEPARATOR, last_part
+from capsa.core.text.times import rfc3339
+from capsa.errors import CapsaError, IntegrityError, RefusedError
+from capsa.platform.status import Status, is_same_file
+from capsa.runtime import Lane, in_parallel
+
+SAVED: Final = "before-restore"
+"""The folder in which a restore stores what it replaces."""
+_READ_BACK_AT_ONCE: Final = 4
+
+
+class SavedFiles:
+    """The files that one restore may replace or delete: `path in saved` says whether a file is among them."""
+
+    def __init__(self, connection: HomeConnection, plan: RestorePlan) -> None:
+        self._connection = connection
+        self._plan = plan
+        self._statuses: dict[Path, Status | None] = {}
+        """The status that each file had before it was stored."""
+        self._unreadable: dict[Path, CapsaError] = {}
+        """Why the stored copies of other files could not be read back."""
+
+    def __contains__(self, path: Path) -> bool:
+        return path in self._statuses
+
+    async def save(self, paths: Collection[Path], *, store: bool) -> None:
+        """Add the files that can be stored and read back; without `store`, add all of them as they are now."""
+        statuses = await self._connection.workers.run(Lane.DISK, _read_statuses, paths)
+        if not (paths and store):
+            self._statuses = statuses
+            return
+        top = f"{await _new_saved_folder(self._connection)}{SEPARATOR}{last_part(self._plan.summary.key)}"
+        await self._read_back(caps := await self._store(paths, top))
+        self._statuses = {path: statuses[path] for path in caps if path not in self._unreadable}
+        if self._statuses:
+            self._plan.summary.saved = top
+
+    def is_edited(self, path: Path) -> bool:
+        """Whether a saved file has changed since. This reads its status from the disk."""
+        before, now = self._statuses[path], status_of(path, follow=False)
+        if now is None or stat.S_ISDIR(now.st_mode):  # a folder is removed only once it is empty
+            return False
+        if before is None or not is_same_file(before, now):
+            return True
+        if (before.st_size, before.st_mtime_ns) != (now.st_size, now.st_mtime_ns):
+            return True
+        return before.st_nlink == 1 and before.st_ctime_ns != now.st_ctime_ns  # removing a hard link sets that time
+
+    def refusal(self, path: Path) -> RefusedError:
+        """Return the error for a file that is not saved."""
+        message = f"{shown(str(path))} could not be backed up first, so it was left unchanged."
+        if (cause := self._unreadable.get(path)) is None:
+            return RefusedError(message, "Add --no-backup if it may be lost.")
+        if isinstance(cause, IntegrityError):  # the node has now noticed the damage, and will store that block again
+            return RefusedError(f"{message} Its stored copy has a damaged block.", "Run the command again.")
+        return RefusedError(f"{message} {cause.message}", cause.hint)
+
+    async def _store(self, paths: Collection[Path], top: str) -> dict[Path, Cap]:
+        """Store files below the key `top`; return the caps of those that are stored."""
+        connection, reader, jobs = self._connection, AttributeReader(), dict[str, Job]()
+        for path in sorted(paths):
+            with suppress(OSError):  # then it is not replaced
+                parts = map(_exact_part, path.relative_to(self._plan.path).parts)
+                job = job_at(str(path), SEPARATOR.join((top, *parts)), reader)
+                jobs[job.key] = job
+        sources = PutSources(streams=[*jobs.values()])
+        options = PutOptions(new_version=True, local_copy=await wants_local_copy(connection, sources, "auto"))
+        return {
+            Path(jobs[result.key].path): parse_cap(result.cap)
+            async for result in put_sources(connection, sources, options)
+            if isinstance(result, StoredFile)
+        }
+
+    async def _read_back(self, caps: Mapping[Path, Cap]) -> None:
+        """Note which stored files cannot be read now.
+
+        Deduplication lets a stored file rely on blocks that are damaged, or only on a target that is absent. The file
+        on the disk may then be the last good copy of that content.
+        """
+        reader = self._connection.reader(listed=True)
+
+        async def read_back(path: Path) -> None:
+            try:
+                await reader.read_back(caps[path])
+            except CapsaError as error:
+                self._unreadable[path] = error
+
+        await in_parallel(read_back, caps, _READ_BACK_AT_ONCE)
+
+
+def _read_statuses(paths: Collection[Path]) -> dict[Path, Status | None]:
+    return {path: status_of(path, follow=False) for path in paths}
+
+
+async def _new_saved_folder(connection: HomeConnection) -> str:
+    """Return a folder that no earlier restore has saved files in."""
+    contents, second = await connection.contents(), connection.clock.now()
+    while await contents.is_folder(folder := f"{SAVED}{SEPARATOR}{rfc3339(second).replace(':', '')}"):
+        second += 1
+    return folder
+
+
+def _exact_part(name: str) -> str:
+    """Return a part of a key that stands for this very name: the folders of saved files have no entries."""
+    return part if name_of(part := part_of(name)) == name else spell_exactly(encode_name(name))
