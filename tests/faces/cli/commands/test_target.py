@@ -126,6 +126,24 @@ def test_a_restore_spares_a_file_whose_saved_copy_is_only_on_an_absent_disk(ann,
     assert read(ann.docs) == backed_up
 
 
+@pytest.mark.full
+def test_a_recovered_computer_with_a_passphrase_spares_a_file_that_only_an_absent_disk_has(ann):
+    ann.backup("--to", ann.usb)
+    shutil.rmtree(ann.home)
+    (secret := ann.folder / "secret").write_text("correct horse")
+    secret.chmod(0o600)
+    keys = ("--passphrase-file", secret)
+    ann("recover", "--from", ann.usb, "--phrase-file", ann.folder / "words", "--replaces", "Ann", *keys)
+    shutil.rmtree(ann.docs)
+    ann("restore", "docs", "-o", ann.folder, *keys)
+    ann.backup(*keys)
+    (ann.docs / "sub/film").rename(ann.docs / "renamed")
+    ann.unplug(ann.usb)
+    outcome = ann("restore", "docs", "--in-place", "--delete", "--yes", *keys, code=Exit.FAILED)
+    assert "Plug in its disk" in outcome.stderr
+    assert read(ann.docs) == {"note": "first", "renamed": film("film")}
+
+
 def test_an_absent_disk_is_normal_until_it_is_named_or_overdue_and_its_mount_point_stays_empty(ann, days):
     ann.backup("--to", ann.usb)
     plug_in = ann.unplug(ann.usb)
