@@ -242,8 +242,13 @@ class BatchWriter:
         return part
 
     def _open_part(self, file: PendingFile, folder: int) -> PartFile:
-        path = self.tree.path_of(file.place)
-        return PartFile(path, file.version.root, overwrite=file.there is Existence.OTHER, folder=folder)
+        return PartFile(
+            self.tree.path_of(file.place),
+            file.version.root,
+            overwrite=file.there is Existence.OTHER,
+            may_replace=lambda: self._order.may_replace(file.version.key),
+            folder=folder,
+        )
 
 
 def _has_part_file(file: PendingFile, folder: OpenFolder) -> bool:

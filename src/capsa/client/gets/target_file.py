@@ -10,7 +10,7 @@ import errno
 import os
 import stat
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -189,9 +189,18 @@ class PartFile(OpenTarget):
     """
 
     def __init__(
-        self, target: Path, root: BlockId, *, overwrite: bool = False, tag: str = "", folder: int | None = None
+        self,
+        target: Path,
+        root: BlockId,
+        *,
+        overwrite: bool = False,
+        may_replace: Callable[[], bool] = lambda: True,
+        tag: str = "",
+        folder: int | None = None,
     ) -> None:
         """Open or make the part file.
+
+        With `overwrite`, `may_replace` is asked just before the target is replaced, which can be hours from now.
 
         `tag` distinguishes the part file of a range from that of the whole. `folder` is an open descriptor of the
         target's folder, for callers that have checked it; the path is then used only in messages. Raises `RefusedError`
@@ -201,6 +210,7 @@ class PartFile(OpenTarget):
         self._target = target
         self._folder = -1
         self._overwrite = overwrite
+        self._may_replace = may_replace
         self.path = part_path(target, root, tag)
         self._name = self.path.name
         try:
@@ -369,7 +379,7 @@ class PartFile(OpenTarget):
     def take_name(self) -> None:
         """Give it the target's name; durable once the folder is. Raises as `finish`."""
         try:
-            rename(self._name, self._target.name, folder=self._folder, replace=self._overwrite)
+            rename(self._name, self._target.name, folder=self._folder, replace=self._overwrite and self._may_replace())
         except OSError as error:
             raise self._failed(error) from error
 

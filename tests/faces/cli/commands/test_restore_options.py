@@ -23,6 +23,7 @@ from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.faces.cli.commands.test_backup import night
 from tests.faces.cli.commands.test_backup_changes import reasons, store_changes
 from tests.restores.oracle import describe
+from tests.variants import few
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.gate
@@ -150,18 +151,26 @@ def test_files_that_are_edited_after_they_were_saved_are_neither_replaced_nor_de
     assert str(outcome.documents).count("changed during the restore") >= 2
 
 
-def test_a_file_that_is_edited_while_others_are_restored_is_not_replaced(ann, monkeypatch):
+@pytest.mark.parametrize("size", few([1, 3_000_000]))
+@pytest.mark.parametrize(("owner", "step"), [(BatchWriter, "look_all"), (target_file.PartFile, "take_name")])
+def test_a_file_that_is_edited_just_before_it_is_replaced_stays_until_the_next_restore(
+    ann, monkeypatch, owner, step, size
+):
+    write(ann.docs, stored := {"a": "a" * size})
     ann.backup()
     write(ann.docs, {"a": "saved"})
-    look_all = BatchWriter.look_all
+    restore, real_step = ("restore", "docs", "--in-place", "--overwrite", "--yes"), getattr(owner, step)
 
-    def edit_first(writer, files):
+    def edit_first(*arguments):
         write(ann.docs, {"a": "edited since"})
-        look_all(writer, files)
+        real_step(*arguments)
 
-    monkeypatch.setattr(BatchWriter, "look_all", edit_first)
-    ann("restore", "docs", "--in-place", "--overwrite", "--yes", code=1)
-    assert read(ann.docs) == AS_IT_WAS | {"a": "edited since"}
+    with monkeypatch.context() as patch:
+        patch.setattr(owner, step, edit_first)
+        assert "changed during the restore" in str(ann(*restore, code=1))
+    assert (ann.docs / "a").read_text() == "edited since"
+    ann(*restore)
+    assert read(ann.docs) == AS_IT_WAS | stored
 
 
 def test_a_renamed_file_whose_stored_block_is_damaged_is_deleted_only_once_it_is_stored_again(ann):
