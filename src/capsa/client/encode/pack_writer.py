@@ -16,11 +16,10 @@ from msgspec.structs import replace
 
 from capsa.client.commit.recorder import Recorder
 from capsa.client.encode.outbox import Outbox, PackClaim
-from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex
+from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
 from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
 from capsa.client.encode.sender import SENT_AT_ONCE, Draft, FileFailedError, Opened, Sender, Task, in_batches
 from capsa.client.encode.shedder import Shedder
-from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.media import HEAD_SIZE
 from capsa.client.scan.jobs import Progress, PutOptions, Stored
 from capsa.client.scan.sources import ResumedSource, Source
@@ -224,7 +223,7 @@ class _Batch:
         twins: dict[bytes, _Twin] = {}
         for name in sorted(claims, key=lambda name: known[name].pack.id):
             if self._outbox.is_usable((piece := known[name]).pack.id):
-                with unless_unreadable():
+                with unless_hint_is_unreadable():
                     root = open_root(piece.cap, await self._link.fetch(piece.pack.id), self._shape)
                     if isinstance(root, PackedRoot) and self._index.file_name(root.digest) == name and not root.height:
                         twins[name] = piece, root

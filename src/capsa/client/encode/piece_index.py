@@ -6,7 +6,8 @@ pack is claimed before it is relied on, and reading needs no index. What it lack
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Final, TypeAlias
 
 import msgspec
@@ -32,6 +33,7 @@ from capsa.core.files.tree import WantedChunk
 from capsa.core.ids import BlockId
 from capsa.core.keys import Label, derive
 from capsa.core.messages import LIST_MAX
+from capsa.errors import DiskError
 from capsa.runtime import Entropy
 
 TWIN_SIZE_MIN: Final = 256
@@ -135,7 +137,7 @@ class PieceIndex:
         done = self.learnt_row(cap)
         if await self.find([done[0]]):
             return
-        with unless_unreadable():
+        with unless_hint_is_unreadable():
             async for some in abatched(entries_of(cap, self._link.fetch, self._shape), LIST_MAX):
                 chunks = [one.entry for one in some if isinstance(one, WantedChunk)]
                 pieces = [Piece.of(chunk) for chunk in chunks if isinstance(chunk, PieceRef)]
@@ -151,7 +153,7 @@ class PieceIndex:
         has_own = bool(await self.find([own]))
         for device, root in contents.roots.items():
             if root is not None and (device != self._device or not has_own):
-                with unless_unreadable():
+                with unless_hint_is_unreadable():
                     await self._learn_pages(contents, [root])
         await self.note([*self._learnt, *(() if has_own else [(own, _NOTHING)])])
         self._learnt.clear()
@@ -177,3 +179,10 @@ class PieceIndex:
             self._learnt += self.rows_of(version)
             if version.packing and version.size > self._shape.inline_max and version.dot.device == self._device:
                 await self.learn_chunks(version.cap)
+
+
+@contextmanager
+def unless_hint_is_unreadable() -> Iterator[None]:
+    """Go on if stored data cannot be read now, as on an unplugged target: what it has is then stored again."""
+    with unless_unreadable(), suppress(DiskError):
+        yield

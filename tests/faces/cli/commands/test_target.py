@@ -127,7 +127,7 @@ def test_a_restore_spares_a_file_whose_saved_copy_is_only_on_an_absent_disk(ann,
 
 
 @pytest.mark.full
-def test_a_recovered_computer_with_a_passphrase_spares_a_file_that_only_an_absent_disk_has(ann):
+def test_a_recovered_computer_with_a_passphrase_saves_a_file_again_that_only_an_absent_disk_has(ann):
     ann.backup("--to", ann.usb)
     shutil.rmtree(ann.home)
     (secret := ann.folder / "secret").write_text("correct horse")
@@ -141,7 +141,31 @@ def test_a_recovered_computer_with_a_passphrase_spares_a_file_that_only_an_absen
     ann.unplug(ann.usb)
     outcome = ann("restore", "docs", "--in-place", "--delete", "--yes", *keys, code=Exit.FAILED)
     assert "Plug in its disk" in outcome.stderr
-    assert read(ann.docs) == {"note": "first", "renamed": film("film")}
+    assert read(ann.docs) == {"note": "first"}
+    [saved] = [line["key"] for line in ann("ls", "before-restore", *keys).documents]
+    ann("get", saved, "-o", ann.folder / "saved", *keys)
+    assert (ann.folder / "saved").read_text() == film("film")
+
+
+@pytest.mark.parametrize("size", few([5_000, 400_000]))
+@pytest.mark.parametrize("change", few(["renamed", "touched", "appended to"]))
+def test_a_recovered_computer_backs_up_without_the_disk_that_has_a_related_file(ann, change, size):
+    write(ann.docs, {"other": (content := film("other")[:size])})
+    ann.backup("--to", ann.usb)
+    ann.recover(ann.usb, "--replaces", "Ann")
+    shutil.rmtree(ann.docs)
+    ann("restore", "docs", "-o", ann.folder)
+    ann.backup()
+    if change == "renamed":
+        (ann.docs / "other").rename(ann.docs / "renamed")
+    else:
+        write(ann.docs, {"other": content + "more" * (change == "appended to")})
+    plug_in = ann.unplug(ann.usb)
+
+    summary = ann.backup(code=Exit.FEWER_COPIES).documents[0]["backup"]
+    assert not summary["failed"] and summary["stored"]
+    plug_in()
+    assert ann.restored() == read(ann.docs)
 
 
 def test_an_absent_disk_is_normal_until_it_is_named_or_overdue_and_its_mount_point_stays_empty(ann, days):
