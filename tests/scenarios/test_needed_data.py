@@ -330,6 +330,31 @@ def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
         assert await net.version("thesis") is None
 
 
+@pytest.mark.full
+def test_a_forgotten_snapshot_does_not_wait_for_an_equal_file_of_another_computer_that_has_its_copies_by_now(among):
+    @among(copies=3)
+    async def story(net):
+        async def is_released(home):
+            return (await ask_replication(home.link, [claim]))[claim].released
+
+        await net.add("laptop", of="ann")
+        content = await net.put("ann", "docs/thesis", 20_000, copies=3)
+        snapshot = await net.at("ann", make_snapshot)
+        [claim] = await net.at("ann", claims_of_snapshots)
+        await net.remove("ann", "docs/thesis")
+        await net.switch_off("ben")
+        await net.put("laptop", "final", data=content, copies=3, wait=False)
+        assert (await net.health()).safety != "safe"
+        await net.switch_on("ben")
+        await net.at("ann", forget_snapshots, SnapshotChoice(names=[snapshot.id]))
+        assert await net.at("ann", is_released)
+
+
+async def claims_of_snapshots(home):
+    needed = await NeededData.open(home.link, await home.contents())
+    return [need.claim async for _, need in needed.versions() if need.snapshots]
+
+
 def test_a_holder_that_announces_that_it_is_full_is_named_and_not_waited_for(among):
     @among()
     async def story(net):

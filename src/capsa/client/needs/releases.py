@@ -48,13 +48,21 @@ class ReleaseCheck(Struct, frozen=True):
     """The claims whose data is needed under another claim, which lacks copies that these have."""
 
 
+class _Weakest(Struct, frozen=True):
+    """Of the needed versions with some content, the one that has the fewest copies."""
+
+    key: str
+    claim: ClaimId
+    device: NodeId
+
+
 class ReleaseGate:
     """Checks the claims of versions that go out of the catalog, or with forgotten snapshots, batch by batch."""
 
     def __init__(self, needed: NeededData) -> None:
         self._needed = needed
-        self._weakest: Mapping[object, tuple[str, ClaimId]] | None = None
-        """By content that lacks copies: the path and the claim of the needed version that has the fewest."""
+        self._weakest: Mapping[object, _Weakest] | None = None
+        """By content that lacks copies."""
 
     async def check(self, going: Sequence[VersionEntry]) -> ReleaseCheck:
         """Return which claims of these versions may be released."""
@@ -77,33 +85,35 @@ class ReleaseGate:
                     devices.add(need.device)
         leaving.difference_update(*keepers.values())
         checked = [(old, *sorted(new)) for (old, _), new in keepers.items() if old in leaving]
-        checked += await self._find_renamed([version for version in going if version.claim in leaving])
+        for old, renamed in await self._find_renamed([version for version in going if version.claim in leaving]):
+            checked.append((old, renamed.claim))
+            devices.add(renamed.device)
         waiting = await find_irreplaceable(needed.link, checked)
         if waiting and devices - {needed.contents.owner.device}:
             await wait_for_census(needed.link)
             waiting = await find_irreplaceable(needed.link, checked)
         return ReleaseCheck(leaving - waiting, waiting)
 
-    async def _find_renamed(self, going: Sequence[VersionEntry]) -> list[tuple[ClaimId, ClaimId]]:
-        """Pair the claims of versions with claims that lack copies of the same content under another path.
+    async def _find_renamed(self, going: Sequence[VersionEntry]) -> list[tuple[ClaimId, _Weakest]]:
+        """Pair the claims of versions with versions that lack copies of the same content under another path.
 
         A renamed file shares its blocks with the old version, whose claim may be all that keeps them at a full holder.
         """
         if going and self._weakest is None:
             self._weakest = await self._find_weakest()
         found = ((one, (self._weakest or {}).get(content_of(one))) for one in going)
-        return [(one.claim, other[1]) for one, other in found if other is not None and other[0] != one.key]
+        return [(one.claim, other) for one, other in found if other is not None and other.key != one.key]
 
-    async def _find_weakest(self) -> dict[object, tuple[str, ClaimId]]:
-        needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId]]()
+    async def _find_weakest(self) -> dict[object, _Weakest]:
+        needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId, NodeId]]()
         # The summary goes by a lowered goal, but releases go by the numbers that the claims name.
         if not needed.contents.owner.lowered and (await glance_at_summary(needed.link)).is_all_replicated:
             return {}
         async for need, copies in _find_short(needed.link, (need async for one, need in needed.versions() if one.size)):
             if version := need.version:
-                rank = copies, -version.lamport, version.key, need.claim
+                rank = copies, -version.lamport, version.key, need.claim, need.device
                 weakest[content_of(version)] = min(rank, weakest.get(content_of(version), rank))
-        return {content: (key, claim) for content, (_, _, key, claim) in weakest.items()}
+        return {content: _Weakest(key, claim, device) for content, (_, _, key, claim, device) in weakest.items()}
 
 
 async def find_relied_on(
