@@ -72,7 +72,7 @@ class Download:
     ) -> Path:
         """Fetch it, or a `span` of its bytes, completely or not at all; return where it is."""
         path = self._place(target)
-        if not overwrite and _is_behind_stub(path):
+        if _is_behind_stub(path):
             raise OnlineOnlyError(path)
         await self.reader.fetch_to(self.cap, self.root, path, span, overwrite=overwrite, progress=progress)
         return path
@@ -256,5 +256,6 @@ def _result_of(restored: Restored, as_given: str, absolute: str) -> FetchedDetai
 
 
 def _is_behind_stub(path: Path) -> bool:
-    """Whether a stub of iCloud stands for the file at a path."""
-    return (stub := stub_of(path.name)) is not None and status_of(path.parent / stub, follow=False) is not None
+    """Whether the file at a path is missing only because it is in iCloud, and a stub stands for it."""
+    stub = stub_of(path.name)
+    return bool(stub and status_of(path.parent / stub, follow=False) and not status_of(path, follow=False))

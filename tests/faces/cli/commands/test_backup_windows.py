@@ -371,7 +371,7 @@ def test_nothing_is_restored_under_the_name_of_a_stub(ann, cloud, command):
     assert outcome.code != 0
     assert "a is online only" in str(outcome) and "sub is online only" in str(outcome)
     assert "--delete removes" not in str(outcome)
-    assert "a is online only" in str(ann("get", "docs/a", "-o", "docs/a", code=None))
+    assert "a is online only" in str(ann("get", "docs/a", "-o", "docs/a", "--force", code=None))
     assert read(ann.docs) == {"b": "b", **stubs}
     assert not (ann.docs / "sub").exists()
 
