@@ -77,6 +77,8 @@ class DiskComparison:
         self._rules: dict[str, Rules | None] = {}
         self._linked: dict[tuple[int, int], object] = {}
         """By the inode of each unchanged file that has several names, the stored file that it is."""
+        self._different_inodes: dict[str, tuple[int, int]] = {}
+        """The inode of each different file that has several names."""
         self._hidden: list[str] = []
         """The keys of the files whose folders cannot be looked into."""
         self._missing = HashSet()
@@ -128,6 +130,7 @@ class DiskComparison:
             async for some in abatched(files, _TOGETHER):
                 for version, found in zip(some, await workers.run(Lane.SEAL, self._look_all, some), strict=True):
                     await self._note(version, found)
+        self.obstacles.update(key for key, inode in self._different_inodes.items() if inode in self._linked)
         done.different, done.unmatched = (*self.different, *self._hidden), self._plan.filter.unmatched
         done.extra = tuple(job.path for job in self.extra if not job.folder_metadata)
 
@@ -158,7 +161,7 @@ class DiskComparison:
             return Existence.SAME if is_alike else Existence.NOTHING
         try:
             if is_alike and stat.S_ISREG(status.st_mode):
-                return look(self._tree, place, version, overwrite=True)
+                return look(self._tree, place, version, status, overwrite=True)
             if is_alike and stat.S_ISLNK(status.st_mode):
                 target = encode_path(read_link(place.name, folder=self._tree.open(place.folders)))
                 is_alike = blake3(spell_target(target).encode()).digest() == version.digest
@@ -190,6 +193,8 @@ class DiskComparison:
         is_link_for_link = stat.S_ISLNK(status.st_mode) and version.kind is Kind.LINK
         if existence is Existence.SAME or not (stat.S_ISREG(status.st_mode) or is_link_for_link):
             self.obstacles.add(key)
+        if status.st_nlink > 1:
+            self._different_inodes[key] = status.st_dev, status.st_ino
         if is_placeholder(status):
             self.online_only.add(key)
         if is_within(version, self._flaws):

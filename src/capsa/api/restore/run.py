@@ -274,9 +274,10 @@ class _Writer:
         def remove() -> None:
             if folders:
                 opened.open(str(path.parent))
-            if path in self._saved and self._saved.is_edited(path):
-                raise RefusedError(f"{shown(str(path))} changed during the restore.", "Run the command again.")
-            tree.remove(RestorePath(tuple(folders), name, 1))
+            place = RestorePath(tuple(folders), name, 1)
+            if path in self._saved and self._saved.is_edited(path) and tree.find(place):
+                raise _edited(path)
+            tree.remove(place)
 
         try:
             await self._connection.workers.run(Lane.DISK, remove)
@@ -301,10 +302,16 @@ class _Writer:
         elif key not in self._found.different:
             hint = "Run the command again; --delete removes what is in the way."
         elif self._overwrites:
+            if isinstance(error.__cause__, FileExistsError):
+                return _edited(self._found.different[key])
             hint = "It changed during the restore. Run the command again."
         else:
             hint = "Add --overwrite to replace it."
         return RefusedError(error.message, hint)
+
+
+def _edited(path: Path) -> RefusedError:
+    return RefusedError(f"{shown(str(path))} changed during the restore.", "Run the command again.")
 
 
 def _may_pass(error: CapsaError) -> bool:

@@ -58,15 +58,16 @@ class SavedFiles:
             self._plan.summary.saved = top
 
     def is_edited(self, path: Path) -> bool:
-        """Whether a saved file has changed since. This reads its status from the disk."""
+        """Whether a saved file has changed since, or has left its path. This reads its status from the disk."""
         before, now = self._statuses[path], status_of(path, follow=False)
-        if now is None or stat.S_ISDIR(now.st_mode):  # a folder is removed only once it is empty
+        if now is not None and stat.S_ISDIR(now.st_mode):  # a folder is removed only once it is empty
             return False
-        if before is None or not is_same_file(before, now):
+        if before is None or now is None or not is_same_file(before, now):
             return True
         if (before.st_size, before.st_mtime_ns) != (now.st_size, now.st_mtime_ns):
             return True
-        return before.st_nlink == 1 and before.st_ctime_ns != now.st_ctime_ns  # removing a hard link sets that time
+        # The restore itself sets the change time when it removes another name of the file.
+        return before.st_nlink == now.st_nlink and before.st_ctime_ns != now.st_ctime_ns
 
     def refusal(self, path: Path) -> RefusedError:
         """Return the error for a file that is not saved."""

@@ -33,9 +33,10 @@ from capsa.core.files.long_keys import is_deep
 from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.core.ids import BlockId
-from capsa.errors import CapsaError, IntegrityError, RefusedError, from_os_error
+from capsa.errors import CapsaError, ChangedError, IntegrityError, RefusedError, from_os_error
 from capsa.platform.durable_files import flush_drives, sync_names
 from capsa.platform.folders import HAS_WINDOWS_NAMES, has_name, open_files_max
+from capsa.platform.status import Status, is_same_file
 
 Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
@@ -61,6 +62,8 @@ class PendingFile(Struct):
     first: RestoredName | None = None
     """The restored file of which it is to become a hard link."""
     there: Look = Existence.NOTHING
+    status: Status | None = None
+    """The status of what is there, from before it was compared."""
     root: Root | None = None
     pieces: dict[PieceRef, tuple[bytes, bytes] | None] = {}
     """The encrypted chunks of a packed file that is written in one go, once they are cut out of their packs."""
@@ -137,10 +140,21 @@ class BatchWriter:
 
     def _look(self, file: PendingFile) -> None:
         version, compared = file.version, self._order.compared
-        if version.kind is Kind.FILE and not _is_special(file):
+        if version.kind is not Kind.FILE or _is_special(file):
+            return
+        file.status = self.tree.find(file.place)
+        if file.status is not None:
             same_before = compared.since_ns if compared and version.key in compared.same else 0
             overwrite = self._order.may_replace(version.key)
-            file.there = look(self.tree, file.place, version, overwrite=overwrite, same_before=same_before)
+            file.there = look(self.tree, file.place, version, file.status, overwrite=overwrite, same_before=same_before)
+
+    def _check_still_same(self, file: PendingFile) -> None:
+        """Raise `ChangedError` if a file that had the stored content has been edited since it was compared."""
+        before, now = file.status, self.tree.find(file.place)
+        if before is None or now is None:
+            return
+        if not is_same_file(before, now) or (before.st_size, before.st_mtime_ns) != (now.st_size, now.st_mtime_ns):
+            raise ChangedError(f"{self.tree.path_of(file.place)} changed during the restore.", "Run the command again.")
 
     def _open(self, file: PendingFile, blocks: Mapping[BlockId, memoryview]) -> None:
         version = file.version
@@ -163,6 +177,8 @@ class BatchWriter:
     def _make_hard_link(self, file: PendingFile, first: RestoredName) -> None:
         """Give a restored file a further name. If that cannot be, the file is written as one of its own."""
         order, is_same = self._order, file.there is Existence.SAME
+        if is_same:
+            self._check_still_same(file)
         overwrite = order.renews if is_same else order.may_replace(file.version.key)
         spare = part_name(file.place.name, file.version.root)
         is_new = self.tree.make_hard_link(first.place, file.place, spare, overwrite=overwrite, renew=order.renews)
@@ -211,6 +227,8 @@ class BatchWriter:
         tree, order, place, outfit = self.tree, self._order, file.place, file.outfit
         if file.root is None or file.there is Existence.SAME:
             tree.drop_twin(place, part_name(place.name, file.version.root))
+            if file.status and file.status.st_nlink == 1:  # else this restore may have set its time by another name
+                self._check_still_same(file)
             tree.dress(place, outfit, permissions=order.renews)
             tree.touch(place)
         elif file.version.kind is Kind.LINK:

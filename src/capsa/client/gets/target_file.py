@@ -326,7 +326,7 @@ class PartFile(OpenTarget):
         of `take_name` leaves it with both names. Writing to it would damage a finished file.
         """
         for _ in range(_OPEN_TRIES_MAX):
-            descriptor = open_file(self._name, os.O_RDWR | os.O_CREAT, _PRIVATE_MODE, follow=False, folder=self._folder)
+            descriptor = self._open_writable()
             try:
                 if self._lock(descriptor):
                     return descriptor
@@ -338,7 +338,21 @@ class PartFile(OpenTarget):
             f"{self.path} is in use by other gets.", "Wait until they end, or choose another place with -o."
         )
 
+    def _open_writable(self) -> int:
+        """Open or make the part file. A get that stopped just before `take_name` may have left it read-only."""
+        flags = os.O_RDWR | os.O_CREAT
+        with contextlib.suppress(PermissionError):
+            return open_file(self._name, flags, _PRIVATE_MODE, follow=False, folder=self._folder)
+        with contextlib.suppress(OSError):  # the second try reports the cause
+            descriptor = open_file(self._name, follow=False, folder=self._folder)
+            try:
+                self._lock(descriptor)
+            finally:
+                os.close(descriptor)
+        return open_file(self._name, flags, _PRIVATE_MODE, follow=False, folder=self._folder)
+
     def _lock(self, descriptor: int) -> bool:
+        """Lock an open part file, and give it the private mode; return False if it must be opened again."""
         opened = read_status(descriptor)
         if not stat.S_ISREG(opened.st_mode) or own_account() not in (opened.st_uid, 0):
             raise RefusedError(
@@ -377,10 +391,17 @@ class PartFile(OpenTarget):
             raise
 
     def take_name(self) -> None:
-        """Give it the target's name; durable once the folder is. Raises as `finish`."""
+        """Give it the target's name; durable once the folder is. Raises as `finish`.
+
+        If `may_replace` spares the target, the part file is removed: the user may well keep that file for good.
+        """
+        is_spared = self._overwrite and not self._may_replace()
         try:
-            rename(self._name, self._target.name, folder=self._folder, replace=self._overwrite and self._may_replace())
+            rename(self._name, self._target.name, folder=self._folder, replace=self._overwrite and not is_spared)
         except OSError as error:
+            if is_spared:
+                with contextlib.suppress(OSError):
+                    remove(self._name, folder=self._folder)
             raise self._failed(error) from error
 
 

@@ -446,15 +446,14 @@ class ExistingFile:
 Look: TypeAlias = Existence | ExistingFile
 
 
-def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool, same_before: int = 0) -> Look:
-    """Find out what exists at a place. A long file is returned for the caller to compare and close.
+def look(
+    tree: TargetTree, place: RestorePath, version: VersionEntry, found: Status, *, overwrite: bool, same_before: int = 0
+) -> Look:
+    """Compare what was `found` at a place with a version. A long file is returned for the caller to compare and close.
 
     A file is known to be the same if its change time is `same_before` this one, in nanoseconds since 1970. Raises
     `RefusedError` if something else is there and may not be replaced.
     """
-    found = tree.find(place)
-    if found is None:
-        return Existence.NOTHING
     if is_placeholder(found):  # reading would download it, and replacing it would change it in the cloud
         if found.st_size == version.size and abs(found.st_mtime_ns - version.mtime_ns) < _CLOUD_TICK_NS:
             return Existence.SAME

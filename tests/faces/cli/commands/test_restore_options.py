@@ -27,6 +27,7 @@ from tests.variants import few
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.gate
+OVERWRITE = ("restore", "docs", "--in-place", "--overwrite", "--yes")
 AS_IT_WAS = {"a": "a", "b": "b", "sub/c": "c"}
 
 
@@ -159,18 +160,112 @@ def test_a_file_that_is_edited_just_before_it_is_replaced_stays_until_the_next_r
     write(ann.docs, stored := {"a": "a" * size})
     ann.backup()
     write(ann.docs, {"a": "saved"})
-    restore, real_step = ("restore", "docs", "--in-place", "--overwrite", "--yes"), getattr(owner, step)
-
-    def edit_first(*arguments):
-        write(ann.docs, {"a": "edited since"})
-        real_step(*arguments)
-
     with monkeypatch.context() as patch:
-        patch.setattr(owner, step, edit_first)
-        assert "changed during the restore" in str(ann(*restore, code=1))
-    assert (ann.docs / "a").read_text() == "edited since"
-    ann(*restore)
+        before_each(patch, owner, step, lambda: write(ann.docs, {"a": "edited since"}))
+        assert "changed during the restore" in str(ann(*OVERWRITE, code=1))
+    assert read(ann.docs) == AS_IT_WAS | {"a": "edited since"}
+    ann(*OVERWRITE)
     assert read(ann.docs) == AS_IT_WAS | stored
+
+
+def before_each(monkeypatch, owner, step, happens):
+    """Have something happen before each call of a method."""
+    real_step = getattr(owner, step)
+
+    def step_after_it(*arguments):
+        happens()
+        return real_step(*arguments)
+
+    monkeypatch.setattr(owner, step, step_after_it)
+
+
+def test_an_edit_of_a_hard_linked_file_is_noticed_although_it_keeps_the_size_and_the_time(ann, monkeypatch):
+    ann.backup()
+    write(ann.docs, {"a": "saved"})
+    (ann.folder / "elsewhere").hardlink_to(ann.docs / "a")
+    saved = (ann.docs / "a").stat()
+
+    def edit():
+        while (ann.docs / "a").stat().st_ctime_ns == saved.st_ctime_ns:  # the kernel's clock is coarse
+            write(ann.docs, {"a": "edits"})
+            os.utime(ann.docs / "a", ns=(saved.st_atime_ns, saved.st_mtime_ns))
+
+    before_each(monkeypatch, BatchWriter, "look_all", edit)
+    ann(*OVERWRITE, code=1)
+    assert read(ann.docs) == AS_IT_WAS | {"a": "edits"}
+
+
+@pytest.mark.parametrize(("kept", "linked"), [("a", "b"), ("b", "a")])
+def test_a_hard_link_of_an_unchanged_file_is_replaced_although_the_restore_sets_that_files_time(ann, kept, linked):
+    ann.backup()
+    (ann.docs / linked).unlink()
+    (ann.docs / linked).hardlink_to(ann.docs / kept)
+    os.utime(ann.docs / kept, (1e9, 1e9))
+    ann(*OVERWRITE)
+    assert read(ann.docs) == AS_IT_WAS
+
+
+def test_a_file_whose_folder_is_moved_away_during_the_restore_is_not_replaced(ann, monkeypatch):
+    ann.backup()
+    write(ann.docs, {"sub/c": "saved"})
+
+    def move_and_edit():
+        write((ann.docs / "sub").rename(ann.docs / "mine"), {"c": "edited since"})
+
+    before_each(monkeypatch, target_file.PartFile, "take_name", move_and_edit)
+    ann(*OVERWRITE, code=1)
+    assert read(ann.docs / "mine") == {"c": "edited since"}
+
+
+def test_an_extra_file_that_the_user_deletes_during_the_restore_is_no_failure(ann, monkeypatch):
+    ann.backup()
+    write(ann.docs, {"extra": "saved"})
+    before_each(monkeypatch, FileReader, "read_back", (ann.docs / "extra").unlink)
+    ann(*OVERWRITE, "--delete")
+    assert read(ann.docs) == AS_IT_WAS
+
+
+def test_an_equal_file_that_is_edited_just_before_it_becomes_a_hard_link_stays(ann, monkeypatch):
+    (ann.docs / "b").unlink()
+    (ann.docs / "b").hardlink_to(ann.docs / "a")
+    ann.backup()
+    (ann.docs / "b").unlink()
+    write(ann.docs, {"b": "a"})
+    open_all = BatchWriter.open_all
+
+    def edit_first(writer, files, blocks):
+        write(ann.docs, {file.place.name: "edited since" for file in files if file.first})
+        open_all(writer, files, blocks)
+
+    monkeypatch.setattr(BatchWriter, "open_all", edit_first)
+    assert "changed during the restore" in str(ann(*OVERWRITE, code=1))
+    assert sorted(read(ann.docs).values()) == ["a", "c", "edited since"]
+
+
+def test_an_unchanged_file_that_is_edited_during_the_restore_does_not_get_its_old_time_back(ann, monkeypatch):
+    os.utime(ann.docs / "b", (1e9, 1e9))
+    ann.backup()
+    before_each(monkeypatch, BatchWriter, "commit_all", lambda: write(ann.docs, {"b": "B"}))
+    assert "changed during the restore" in str(ann(*OVERWRITE, code=1))
+    assert (ann.docs / "b").stat().st_mtime > 1e9
+
+
+def test_a_read_only_part_file_that_a_crash_has_left_does_not_block_the_restore(ann, monkeypatch):
+    open_file = target_file.open_file
+
+    def open_without_the_rights_of_root(name, flags=os.O_RDONLY, *more, **named):
+        if flags & os.O_RDWR and not os.stat(name, dir_fd=named["folder"]).st_mode & 0o200:
+            deny()
+        return open_file(name, flags, *more, **named)
+
+    monkeypatch.setattr(target_file, "open_file", open_without_the_rights_of_root)
+    (ann.docs / "a").chmod(0o444)
+    ann.backup()
+    (ann.docs / "a").unlink()
+    write(ann.docs, {".a.capsa-part": "a"})
+    (ann.docs / ".a.capsa-part").chmod(0o444)
+    ann(*OVERWRITE)
+    assert read(ann.docs) == AS_IT_WAS
 
 
 def test_a_renamed_file_whose_stored_block_is_damaged_is_deleted_only_once_it_is_stored_again(ann):
