@@ -130,6 +130,7 @@ class DiskComparison:
             async for some in abatched(files, _TOGETHER):
                 for version, found in zip(some, await workers.run(Lane.SEAL, self._look_all, some), strict=True):
                     await self._note(version, found)
+        # Setting the time of an unchanged file would look like an edit of its other names, so these are removed first.
         self.obstacles.update(key for key, inode in self._different_inodes.items() if inode in self._linked)
         done.different, done.unmatched = (*self.different, *self._hidden), self._plan.filter.unmatched
         done.extra = tuple(job.path for job in self.extra if not job.folder_metadata)

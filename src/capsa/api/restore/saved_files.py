@@ -62,7 +62,9 @@ class SavedFiles:
         before, now = self._statuses[path], status_of(path, follow=False)
         if now is not None and stat.S_ISDIR(now.st_mode):  # a folder is removed only once it is empty
             return False
-        if before is None or now is None or not is_same_file(before, now):
+        if before is None or now is None:  # a path that is too long for the system never has a status
+            return before is not now
+        if not is_same_file(before, now):
             return True
         if (before.st_size, before.st_mtime_ns) != (now.st_size, now.st_mtime_ns):
             return True

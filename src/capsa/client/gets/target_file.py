@@ -346,7 +346,7 @@ class PartFile(OpenTarget):
         with contextlib.suppress(OSError):  # the second try reports the cause
             descriptor = open_file(self._name, follow=False, folder=self._folder)
             try:
-                self._lock(descriptor)
+                self._lock(descriptor)  # which makes it writable, unless another get is using it
             finally:
                 os.close(descriptor)
         return open_file(self._name, flags, _PRIVATE_MODE, follow=False, folder=self._folder)

@@ -217,6 +217,18 @@ def test_a_file_whose_folder_is_moved_away_during_the_restore_is_not_replaced(an
     assert read(ann.docs / "mine") == {"c": "edited since"}
 
 
+def test_a_file_whose_path_is_too_long_for_the_system_is_replaced_without_a_backup(ann, monkeypatch):
+    write(ann.docs, {(name := "/".join(["folder" * 33] * 18) + "/file"): "stored"})
+    ann.backup()
+    far = ann.folder.joinpath(*["far" * 70] * 3)
+    far.mkdir(parents=True)
+    ann("restore", "docs", "-o", far)
+    monkeypatch.chdir(far / "docs")
+    write(Path(), {name: "changed"})
+    ann("restore", "docs", "-o", far, "--overwrite", "--no-backup", "--yes")
+    assert Path(name).read_text() == "stored"
+
+
 def test_an_extra_file_that_the_user_deletes_during_the_restore_is_no_failure(ann, monkeypatch):
     ann.backup()
     write(ann.docs, {"extra": "saved"})
