@@ -287,6 +287,20 @@ def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies)
         await net.check_restores()
 
 
+def test_no_rule_forgets_the_last_whole_backup_for_one_whose_listing_has_rotted_unnoticed(among):
+    @among()
+    async def story(net):
+        for size in (3000, 4000, 5000):
+            net.write(thesis=size)
+            await net.back_up()
+        _, whole, rotten = await net.at("ann", find_snapshots)
+        await net.rot(rotten.record.listing.id)
+        await net.at("ann", forget_snapshots, SnapshotChoice(), LAST)
+        assert list(await net.snapshots()) == [whole.id, rotten.id]
+        await net.at("ann", restore_folder, "docs", net.folder / "back", {"at": whole.id})
+        assert _read(net.folder / "back/docs") == net.shown[whole.id]
+
+
 def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(among):
     @among(capacity=300_000)
     async def story(net):

@@ -17,7 +17,8 @@ from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadabl
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.copies.replication import glance_at_summary, wait_for_census
-from capsa.client.listings.pages import ListingPages
+from capsa.client.link import HomeLink
+from capsa.client.listings.pages import ListingPages, fetch_all_pages
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
@@ -95,7 +96,7 @@ async def forget_snapshots(
         )
         judged = judge()
         if not all(one.reasons for one in judged):
-            judged = judge(copies=await _estimate_copies(connection, chosen))
+            judged = judge(copies=await _estimate_copies(connection, judged))
         spared = {one.snapshot: "being restored" for one in read_unfinished(connection.home.root)}
         spared |= {one.id: "never restored" for one in await find_late_backups(connection, found)}
         judged = [
@@ -116,24 +117,34 @@ def _run_order(computer: Callable[[StoredSnapshot], bytes], snapshot: StoredSnap
     return snapshot.run.lamport if snapshot.run else -1, snapshot.maker == computer(snapshot), snapshot.number
 
 
-async def _estimate_copies(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> list[Mapping[str, int]]:
+async def _estimate_copies(
+    connection: HomeConnection, judged: Sequence[KeptSnapshot[StoredSnapshot]]
+) -> list[Mapping[str, int]]:
     """Return the copies of snapshots as the node counts them; where it cannot be sure, also as their makers did.
 
     Like the release check, this ignores a lowered goal, and therefore does not rely on the summary after a lowering.
     """
     link, is_lowered = connection.link, bool(connection.facts.lowered)
+    snapshots = [one.snapshot for one in judged]
     if any(one.device != connection.home.node for one in snapshots):
         await wait_for_census(link)
     elif (
         not is_lowered
         and (await glance_at_summary(link)).is_all_replicated
         and not any(one.record.lacking for one in snapshots)
+        and await _can_list_newest(link, [one.snapshot for one in judged if one.reasons])
     ):
         return []
     grading = await grade_snapshots(link, await connection.contents(), snapshots, as_claimed=True)
     recorded = {one.id: 0 if one.record.lacking else COMPLETE for one in snapshots}
     counted = [grading.copies(), grading.copies(despite_damage=True), grading.copies(with_records=False)]
     return [*counted] if grading.is_exact else [*counted, recorded]
+
+
+async def _can_list_newest(link: HomeLink, kept: Sequence[StoredSnapshot]) -> bool:
+    """Whether the newest kept snapshots of each folder have whole listings: rot may be unnoticed so far."""
+    newest = {(one.prefix, one.displaces): one for one in kept}
+    return all([await fetch_all_pages(link, one.record.listing) for one in newest.values()])
 
 
 def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
