@@ -171,7 +171,7 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [412007, 412043, 412075, 412135, 412207, 412243, 412275, 412483],
+    [412007, 412043, 412075, 412135, 412207, 412243, 412275, 412483, 413143],
     ids=[
         "a lost computer's target is left behind",
         "an update begins before a lost computer's releases are known",
@@ -181,6 +181,7 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
         "an old head arrives after a disk image has merged the later one from the target",
         "a recovered computer stores a file whose content is only on the target",
         "a target that is plugged in lacks a rotten listing, too",
+        "a removal is lost with its catalog, and the target still has the file",
     ],
 )
 def test_lives_with_a_target_end_well(seed):

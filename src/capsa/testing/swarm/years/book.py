@@ -49,7 +49,7 @@ class Book:
         self.complete = list[Acknowledged]()
         self.losses = list[Loss]()
         self.drive = SimDrive()
-        """The owner's target. It counts as one of the disks only for the blocks that a computer has left on it."""
+        """The owner's target. It must keep a block for the members only if a computer has left that block on it."""
         self.forgotten = set[str]()
         """The ids of the snapshots that a command began to forget."""
         self.ruled = set[str]()
@@ -200,7 +200,7 @@ class Book:
             self._excuse_rewritten()
         disks = [cast.knowledge(home) for home in cast.homes if home not in cast.lost]
         if relied_on := frozenset[bytes]().union(*(one.left_on_targets for one in disks)):
-            disks.append(Knowledge(relied_on & cast.platters.in_objects(self.drive.objects)))
+            disks.append(Knowledge(relied_on & self._on_drive()))
         look = cast.oracle.look(disks)
         for key in self.ledger.keys:
             self._excuse_superseded(look, key)
@@ -244,7 +244,23 @@ class Book:
             for put in self.ledger.puts(key):
                 if (put.content in contents) is (put.status is PutStatus.REMOVED):
                     put.status = PutStatus.OPEN
+        self._excuse_lost_removals(look, known)
         self._snapshots = self._whole_snapshots(look)
+
+    def _excuse_lost_removals(self, look: Look, known: list[Knowledge]) -> None:
+        """Allow for a file whose removal was lost with its catalog, and whose blocks the drive can bring back.
+
+        Only the members' catalogs count: an old one on the drive must not undo a removal that they still have.
+        """
+        with_drive = self._cast.oracle.look([*known, Knowledge(self._on_drive())])
+        for key in self.ledger.keys:
+            listed = {self.contents[one.digest] for one in look.view(key).versions if with_drive.has(one)}
+            for put in self.ledger.puts(key):
+                if put.status is PutStatus.REMOVED and put.content in listed:
+                    put.status = PutStatus.OPEN
+
+    def _on_drive(self) -> frozenset[bytes]:
+        return frozenset(self._cast.platters.in_objects(self.drive.objects))
 
     def _found(self, look: Look, key: str) -> list[bytes]:
         return [self.contents[version.digest] for version in look.view(key).versions if look.has(version)]
