@@ -30,10 +30,10 @@ def test_messages_are_frozen(vector):
     message = CODEC.decode(body(vector["code"], bytes.fromhex(vector["body"])))
     fields = json.loads(msgspec.json.encode(msgspec.structs.asdict(message)))
     assert type(message).__name__ == vector["kind"]
-    if vector["kind"] in ("GradeSummary", "KeepCount"):  # a count and its marks have grown by a field each
+    if vector["kind"] in ("GradeSummary", "KeepCount"):  # a count and its marks have grown
         for marks in filter(None, (fields.get("marks"), fields["count"] and fields["count"][2])):
             assert marks.pop() == ""
-        assert not fields["count"] or fields["count"].pop() == []
+        assert not fields["count"] or [fields["count"].pop(), fields["count"].pop()] == [[], []]
     if vector["kind"] == "Grades":  # each detail has grown by the number that its goal was lowered by
         assert all(detail.pop() == 0 for detail in fields["details"])
     assert list(fields.items())[: len(vector["fields"])] == list(vector["fields"].items())

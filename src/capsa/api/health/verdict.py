@@ -211,6 +211,8 @@ async def _count(connection: HomeConnection, patience: float | None) -> tuple[Gr
                     await _compare_unattended(connection, summary)
             else:
                 contents = await connection.contents()
+                if summary and summary.count and summary.count.lost_pages:  # reading may have brought some back
+                    summary, contents = await ask_summary(link), await connection.contents()
                 with suppress(CapsaError):  # then the last list holds
                     await refresh_backups(connection, contents)
                 if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):

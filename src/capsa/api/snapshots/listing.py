@@ -130,7 +130,8 @@ async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> 
     found = [one for one in found if not folder or any(shows(one, key) for key in folder)]
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
-        if summary.suspects_loss or summary.searching or any(one.record.lacking for one in found):
+        is_doubtful = summary.suspects_loss or summary.searching or summary.unchecked
+        if is_doubtful or any(one.record.lacking for one in found):
             grading = await grade_snapshots(link, await connection.contents(), found)
             damaged, without_listing = {one.id for one in grading.damaged}, {one.id for one in grading.without_listing}
     listed = [replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found]

@@ -115,6 +115,8 @@ class CurrentContents(Contents):
         """The devices of which something is hidden that the user must know of."""
         self.awaited: set[NodeId] = set()
         """The devices, revoked or not, of which something is hidden that a node which is off may have."""
+        self.missing_pages: dict[BlockId, None] = {}
+        """The pages that were sought in vain, in that order."""
 
     @property
     def all_heads(self) -> list[Head]:
@@ -238,6 +240,7 @@ class CurrentContents(Contents):
                 except (NotFoundError, UnreachableError) as error:  # the copy at home had rotted
                     missing[ref.id] = isinstance(error, NotFoundError)
             level = below
+        self.missing_pages |= dict.fromkeys(missing)
         return missing
 
     async def _prune(self, root: PageRef, missing: dict[BlockId, bool]) -> PageRef | None:

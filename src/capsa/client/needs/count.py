@@ -175,5 +175,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         rest = max(rest, Grade.UNKNOWN)
     damaged = tuple(one.id for one in grading.damaged[:_DAMAGED_NAMED_MAX])
     only_snapshots = not any(files) and bool(needed.snapshots)
-    count = FileCount(tuple(files), Grade.LOST if damaged else rest, summary.marks, int(now), only_snapshots, damaged)
+    lost_pages = () if contents.gaps or contents.awaited else tuple(contents.missing_pages)[:LIST_MAX]
+    rest = Grade.LOST if damaged else rest
+    count = FileCount(tuple(files), rest, summary.marks, int(now), only_snapshots, damaged, lost_pages)
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)

@@ -125,6 +125,7 @@ class Marks(Struct, frozen=True, array_like=True):
     These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads
     that may name them; and the node's further `knowledge`: of claim parts, and of which holders answer.
     `interference` changes when another computer, or another copy of this home, may have ended claims of this one.
+    A count loses its marks when one of its `lost_pages` returns, which may list files that nothing claims.
     """
 
     heads: Root = b""
@@ -138,7 +139,8 @@ class FileCount(Struct, frozen=True, array_like=True):
 
     `rest` is the worst grade of all else that the catalog needs: earlier versions, snapshots, and its own pages.
     `only_snapshots`: there are some, and no current file. `damaged` has the ids of the first snapshots that cannot be
-    restored whole.
+    restored whole. `lost_pages` are the first pages of the catalog that were written off: the count knows nothing of
+    what they list, so it holds only while they stay away.
     """
 
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
@@ -147,6 +149,7 @@ class FileCount(Struct, frozen=True, array_like=True):
     at: Count = 0
     only_snapshots: bool = False
     damaged: Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)] = ()
+    lost_pages: Annotated[tuple[Id, ...], Meta(max_length=LIST_MAX)] = ()
 
     @property
     def worst(self) -> Grade:

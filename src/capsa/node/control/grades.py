@@ -15,7 +15,7 @@ from capsa.core.copies import grades as g
 from capsa.core.copies.grades import Grade, KeptCount, Marks, Replication, grade_own, rest_after
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
-from capsa.core.ids import ClaimId
+from capsa.core.ids import BlockId, ClaimId
 from capsa.errors import DiskError, NoSpaceError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -31,6 +31,8 @@ from capsa.runtime import loop_time
 
 _KEPT: Final = "file count"
 _KEPT_SIZE_MAX: Final = 1024 * 1024
+_OUTDATED: Final = Marks(interference=b"returned")
+"""Marks that match no others, so that the count is not current, and a loss is suspected."""
 
 
 class GradeHandlers(Component):
@@ -103,6 +105,8 @@ class GradeHandlers(Component):
             _hash(parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked),
             _hash(interference) if any(interference) else b"",
         )
+        count = self._passing if self._passing and self._passing.marks == marks else kept.count
+        has_grown = count is not None and await self._has_returned(count.lost_pages)
         return g.GradeSummary(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
             asleep=Grade.ASLEEP in grades,
@@ -110,14 +114,21 @@ class GradeHandlers(Component):
             entries=sum(head.entries for head in heads),
             uploading=uploading or self._catalog.publishing > 0,
             searching=bool(heads) and (self._search.under_way or not await self._on_disk(self._copies.are_counted)),
-            unchecked=not set(kept.checked).issuperset(others),
+            unchecked=has_grown or not set(kept.checked).issuperset(others),
             marks=marks,
-            count=self._passing if self._passing and self._passing.marks == marks else kept.count,
+            count=replace(count, marks=_OUTDATED) if count and has_grown else count,
             resting=loop_time() < self._rest_until,
             has_only_copy=any(fault.grade is Grade.UNCOPIED and fault.copies for fault in faults),
             damaged_own=await self._damage.count_own_blocks(),
             unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
         )
+
+    async def _has_returned(self, lost_pages: Sequence[bytes]) -> bool:
+        """Whether one of these pages is here now. A target gives it without claims, and without any new head."""
+        with suppress(DiskError):  # `status` reports a failed disk
+            pages = [BlockId(page) for page in lost_pages]
+            return bool(pages) and len(await self._storage.store.missing(pages)) < len(pages)
+        return False
 
     async def _is_whole(self) -> bool:
         """Whether the store has the home's own copies."""
