@@ -8,7 +8,10 @@ from functools import partial
 from typing import Final
 
 from capsa.client.catalog.versions import version_id
+from capsa.client.compaction.conflicts import resolve_conflicts
+from capsa.client.copies.replication import wait_for_census
 from capsa.client.listings.snapshots import read_snapshots
+from capsa.client.needs.unneeded import ClaimSweeper
 from capsa.core.claims import PAGE_MARK
 from capsa.errors import UnreachableError
 from capsa.testing.swarm.accounts import Account, account_for
@@ -19,7 +22,7 @@ from capsa.testing.swarm.packs.plans import Deed
 from capsa.testing.swarm.snapshots import acts as machines
 from capsa.testing.swarm.snapshots.book import Book as Unused
 from capsa.testing.swarm.snapshots.book import read_listing
-from capsa.testing.swarm.snapshots.cast import Cast
+from capsa.testing.swarm.snapshots.cast import Cast, MemoryNotes
 from capsa.testing.swarm.snapshots.plans import Act, SnapshotsPlan
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.violations import Invariant, violated
@@ -98,8 +101,23 @@ class PacksLife:
             violated(Invariant.PACKS_KEPT, f"{home} has a version whose claim was released")
         named = named.union(*[(await read_listing(client, one))[1] for one in snapshots])
         left = {one.claim for one in promises.claimed() if not one.claim.startswith(PAGE_MARK)} - named
-        if left and not self._cast.restored:  # a home that lost its store may not know what it has claimed
+        if not left or self._cast.restored:  # a home that lost its store may not know what it has claimed
+            return
+        # A successor whose removal crossed its compaction stays claimed until a reconciliation, which no act runs.
+        if left <= {one.claim async for view in contents.scan_all() for one in view.implicitly_removed}:
+            for device in self._cast.plan.devices:
+                await self._cast.circle.run(device, _reconcile)
+                await asyncio.sleep(_SETTLING_SECONDS)
+            left &= {one.claim for one in promises.claimed()}
+        if left:
             violated(Invariant.REPLICATED, f"{len(left)} claims that nothing names were never released")
+
+
+async def _reconcile(client: SimulatedClient) -> None:
+    """Record the removals that crossed a compaction, and release the replaced claims, as `repair` does."""
+    await resolve_conflicts(client.files)
+    await wait_for_census(client.link)
+    await ClaimSweeper(client.files.recorder, MemoryNotes(), ()).run()
 
 
 def live_packs(plan: SnapshotsPlan) -> Account:
