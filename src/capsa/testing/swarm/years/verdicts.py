@@ -12,6 +12,7 @@ A verdict cannot know everything, and these are excused:
 from __future__ import annotations
 
 import random
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
@@ -30,7 +31,7 @@ from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
 from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
 from capsa.testing.swarm.years.plans import Seen
 
-_SAFE_ON_TARGET: Final = "Your files are safe on usb"
+_SAFE_ON_TARGET: Final = re.compile(r"Your (file is|([\d,]+ )?files are|snapshots are) safe on usb")
 """The beginning of a green status that relies on the drive, for example when the owner has no friend left."""
 _NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) + 2 * QUICK.tick
 """Within which a node knows that another is gone, or has audited one that is back."""
@@ -59,7 +60,7 @@ class Verdicts:
                 cast.reached.note(Seen.GREEN_LOCKED if locked else Seen.GREEN)
                 still, others = self.listed(home), [*others, *self.others(home)]
                 files = [one for one in listed.files if one in still.files]
-                expect_on_target = self.expect_on_target if health.sentence.startswith(_SAFE_ON_TARGET) else None
+                expect_on_target = self.expect_on_target if _SAFE_ON_TARGET.match(health.sentence) else None
                 if expect_on_target is None:
                     self._check(home, files, others, begun, health)
                 if uncopied := self._uncopied(listed, still, [*others, *self.unnoticed(home, begun)]):
