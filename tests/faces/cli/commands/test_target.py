@@ -214,7 +214,8 @@ def test_a_second_disk_is_filled_from_the_folder_and_the_snapshots_that_it_lacks
     ann.backup("--to", second)
     assert not ann.backup().documents[0]["backup"]["sent"]
     status = ann("status").last
-    assert (status["health"], status["damaged"], status["targets"][1]["lacks"]) == ("ok", 0, [old])
+    lacks = {one["name"]: one["lacks"] for one in status["targets"]}
+    assert (status["health"], status["damaged"], lacks["second"]) == ("ok", 0, [old])
     write(ann.docs, {"old again": film("old")})
     ann.backup()
     alone = shutil.copytree(second, ann.folder / "disks" / "alone")
