@@ -211,7 +211,8 @@ async def _count(connection: HomeConnection, patience: float | None) -> tuple[Gr
                     await _compare_unattended(connection, summary)
             else:
                 contents = await connection.contents()
-                if summary and summary.count and summary.count.lost_pages:  # reading may have brought some back
+                # Reading the catalog can fetch lost pages from a target, which makes the stored count outdated.
+                if summary and summary.count and summary.count.lost_pages:
                     summary, contents = await ask_summary(link), await connection.contents()
                 with suppress(CapsaError):  # then the last list holds
                     await refresh_backups(connection, contents)

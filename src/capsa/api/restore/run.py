@@ -275,7 +275,8 @@ class _Writer:
             if folders:
                 opened.open(str(path.parent))
             place = RestorePath(tuple(folders), name, 1)
-            if path in self._saved and self._saved.is_edited(path) and tree.find(place):  # or the user has deleted it
+            # A file that the user has deleted meanwhile counts as edited, but its removal does not fail.
+            if path in self._saved and self._saved.is_edited(path) and tree.find(place):
                 raise _edited(path)
             tree.remove(place)
 
