@@ -255,6 +255,26 @@ def test_an_evicted_owner_loses_no_copy(seed: int) -> None:
     simulate(main, seed)
 
 
+@pytest.mark.gate
+@pytest.mark.parametrize("seed", range(3))
+def test_a_holder_behind_a_router_takes_every_copy_right_after_it_has_taken_an_owner_back(seed):
+    """The holder ends its session with the owner then, and the owner cannot dial it."""
+
+    async def main(world):
+        circle = Circle(world, NAMES[:2], copies=1)
+        circle.change("ben", listen=())
+        await circle.gather()
+        ann = circle.members["ann"].keys.owner
+        for undo in (False, True):
+            await circle.run("ben", lambda client, undo=undo: client.link.ask(Evict((ann,), undo=undo), Evicted))
+        for number in range(12):
+            await asyncio.sleep(0.2)
+            [stored] = (await circle.put("ann", {str(number): b"%d" % number})).values()
+            assert stored.durable == 2
+
+    simulate(main, seed)
+
+
 @pytest.mark.full
 def test_an_owner_who_is_taken_back_gets_missing_copies_soon() -> None:
     """Within a few minutes: the home remembers for ten that the node refused its blocks."""

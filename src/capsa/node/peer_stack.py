@@ -130,6 +130,7 @@ class PeerStack:
             group.create_task(self.secret_exchange.run())
             group.create_task(self.publications.run())
             group.create_task(self._addresses.run())
+            group.create_task(self.links.run())
             if self.mapper is not None:
                 group.create_task(self.mapper.run())
             if self._neighbours is not None:

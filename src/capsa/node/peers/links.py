@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Sequence
+from contextlib import suppress
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import Message
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.relays import is_relayed
-from capsa.errors import DeadlineError
+from capsa.errors import CapsaError, DeadlineError
 from capsa.net.pool import Pool
 from capsa.net.session import Session
 from capsa.node.members.membership import Members
@@ -36,6 +37,17 @@ class Links:
         self._reachable: tuple[float, set[NodeId]] = (float("-inf"), set())
         self._records: object = None
         """The records from which `_reachable` was made."""
+        self._to_redial = asyncio.Queue[NodeId]()
+
+    async def run(self) -> None:
+        """Replace the sessions that `renew` ends, until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                group.create_task(self._redial(await self._to_redial.get()))
+
+    async def _redial(self, node: NodeId) -> None:
+        with suppress(CapsaError):  # the prober tries again
+            await self.session(node)
 
     async def session(self, node: NodeId) -> Session:
         """Return the session with a node, dialled if need be.
@@ -97,6 +109,8 @@ class Links:
         for node, session in list(self._pool.sessions.items()):
             if self._members.roster.owner_of(node) in owners:
                 session.retire()
+                if session.dialled:  # the other node may be unable to dial, and would count this one as offline
+                    self._to_redial.put_nowait(node)
 
     def distrust(self, node: NodeId) -> None:
         """Ask other nodes first for a while: this one gave wrong bytes, or no answer."""
