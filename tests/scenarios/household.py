@@ -7,6 +7,7 @@ those of a later moment.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import io
 from functools import partial
 from typing import NamedTuple
@@ -139,8 +140,10 @@ class Household:
         self.circle.places(at).plug(drive, mount)
         return await self.at(at, add_drive, mount, bin_days=BIN_DAYS)
 
-    async def sync(self, at="ann", **options):
+    async def sync(self, at="ann", *, locked=False, **options):
         """Run `target sync`; what became of each target."""
+        if locked:
+            return await self.at(at, lambda home: sync_targets(dataclasses.replace(home, opened=None), **options))
         return await self.at(at, sync_targets, **options)
 
     async def update(self, at="ann", **options):

@@ -10,13 +10,17 @@ from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.health.verdict import ask_health
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.targets.tasks import remove_target
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.testing.world.inspection import lose_store
+from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
-from tests.scenarios.household import Household, take_inventory
+from tests.scenarios.household import USB, Household, take_inventory
 
 pytestmark = pytest.mark.gate
+
+SECOND = "/media/second"
 
 
 async def lose_all_but_the_drive(world, folder, *, counted=True):
@@ -67,5 +71,96 @@ def test_the_status_is_not_green_until_a_repair_has_copied_its_files(tmp_path):
         await asyncio.sleep(60)
         assert await ann.at("new", take_inventory) == ann.now
         assert (await ann.at("new", ask_health)).safety is Safety.SAFE
+
+    simulate(main, 0)
+
+
+async def add_second_drive(ann):
+    """Fill a second drive before anything has read the first one; return it."""
+    places, second = ann.circle.places("new"), SimDrive()
+    places.pull(ann.usb)
+    await ann.add(second, SECOND, at="new")
+    await ann.update("new")
+    await ann.add(ann.usb, at="new")
+    return second
+
+
+async def is_current(ann, name):
+    return next(line.is_current for line in await ann.lines("new") if line.name == name)
+
+
+@pytest.mark.parametrize("counted", [True, False])
+def test_one_update_copies_its_files_to_a_second_drive(tmp_path, counted):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path, counted=counted)
+        await ann.add(second := SimDrive(), SECOND, at="new")
+        await ann.update("new")
+        await ann.check(second)
+
+    simulate(main, 0)
+
+
+@pytest.mark.parametrize("locked", [False, True])
+@pytest.mark.parametrize("friend_sleeps", [False, True])
+def test_a_second_drive_is_not_current_while_the_first_one_is_pulled(tmp_path, locked, friend_sleeps):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path)
+        second, places = await add_second_drive(ann), ann.circle.places("new")
+        await ann.at("new", list_snapshots)
+        places.pull(ann.usb)
+        if friend_sleeps:
+            await ann.circle.cut_power("ben")
+        await ann.restart("new")
+        await asyncio.sleep(60)
+        assert not await is_current(ann, "second")
+        [update] = await ann.sync("new", names=["second"], locked=locked)
+        assert (update.state, "revoked computers" in update.failure) == ("failed", True)
+
+        places.plug(ann.usb, USB)
+        if friend_sleeps:
+            ann.circle.start("ben")
+        await ann.circle.met("new", "ben")
+        await ann.update("new")
+        await ann.check(second)
+
+    simulate(main, 0)
+
+
+def test_a_drive_that_was_away_during_the_repair_is_updated_when_it_returns(tmp_path):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path)
+        second, places = await add_second_drive(ann), ann.circle.places("new")
+        places.pull(second)
+        await ann.at("new", repair_copies)
+        assert not await is_current(ann, "second")
+        places.plug(second, SECOND)
+        await ann.until(lambda: is_current(ann, "second"))
+        await ann.check(second)
+
+    simulate(main, 0)
+
+
+def test_a_failed_update_does_not_make_the_status_call_the_files_on_the_drive_lost(tmp_path):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path)
+        await ann.at("new", list_snapshots)
+        assert [one.state for one in await ann.sync("new", locked=True)] == ["failed"]
+        assert "may be on usb" in (await ann.at("new", ask_health)).sentence
+
+    simulate(main, 0)
+
+
+def test_updates_succeed_again_once_the_files_of_a_lost_drive_are_removed(tmp_path):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path)
+        second = await add_second_drive(ann)
+        await ann.at("new", list_snapshots)
+        ann.circle.places("new").pull(ann.usb)
+        await ann.at("new", remove_target, "usb", force=True)
+        assert [one.state for one in await ann.sync("new")] == ["failed"]
+        await ann.forget_snapshots("new")
+        await ann.remove("old", "new")
+        await ann.update("new")
+        await ann.check(second)
 
     simulate(main, 0)

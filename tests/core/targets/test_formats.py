@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from capsa.core.encoding import encode
 from capsa.core.keys import OwnerKeys
 from capsa.core.targets.deletion import outdated_states, ripe_before
 from capsa.core.targets.layout import Descriptor, StateName, parse_state_names
-from capsa.core.targets.state import TargetState, open_state, seal_state, state_key
+from capsa.core.targets.state import OmittedClaims, TargetState, open_state, seal_state, state_key
 from capsa.errors import FormatError, HomeError, IntegrityError
 from tests.fuzz.targets.notes import vectors_of
 
@@ -32,6 +33,13 @@ def test_a_state_is_frozen():
     assert state_key(OwnerKeys.from_entropy(bytes(range(32)))) == KEY
     assert seal_state(STATE, KEY, NAME, bytes(range(12))) == SEALED
     assert open_state(SEALED, KEY, NAME) == STATE and "sss" not in repr(STATE)
+
+
+def test_the_omitted_claims_of_a_state_are_frozen_and_a_reason_for_a_new_one():
+    state = replace(STATE, omitted=(OmittedClaims(b"p" * 32, (b"c" * 16,)),))
+    assert encode(state).endswith(bytes.fromhex("90 91 92 c420" + "70" * 32 + "91 c410" + "63" * 16))
+    assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
+    assert state.digest != STATE.digest
 
 
 def test_the_unasked_members_of_a_state_are_a_reason_for_a_new_one():

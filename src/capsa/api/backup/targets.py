@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
+from capsa.api.copies.reconciliation import renew_claims
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
@@ -84,8 +85,10 @@ async def sync_targets(
     done = await update_targets(
         connection, names, check=check, may_delete=may_delete, drop_removed=drop_removed, progress=progress
     )
-    if done and connection.opened is not None and await _join_fork(connection):
-        return await update_targets(connection, names, progress=progress)
+    if done and connection.opened is not None:
+        is_renewed = any(one.state == "failed" for one in done) and await _claim_inherited(connection)
+        if await _join_fork(connection) or is_renewed:
+            return [one.after(done) for one in await update_targets(connection, names, progress=progress)]
     return done
 
 
@@ -106,6 +109,14 @@ async def _copy_removals(connection: HomeConnection) -> None:
         if not (contents.gaps or contents.awaited):
             marks = tuple(DeviceMark(head.device, head.sequence) for head in others[:LIST_MAX])
             await link.ask(RemovalsCopied(marks), Done)
+
+
+async def _claim_inherited(connection: HomeConnection) -> bool:
+    """Renew the lost claims of revoked computers, since only claimed data is copied; return whether any was renewed."""
+    with suppress(CapsaError):  # the update has said that files are missing
+        count = (await glance_at_summary(connection.link)).count
+        return count is not None and bool(count.unclaimed) and await renew_claims(connection) > 0
+    return False
 
 
 async def _join_fork(connection: HomeConnection) -> bool:

@@ -102,10 +102,7 @@ async def repair_copies(
     swept = await release_claims(connection, at_once=release_unneeded)
     report.renewed, report.released, report.unexplained = renewed, swept.released, swept.unexplained
     if targets:  # renewed claims have changed the catalog
-        repaired = {one.id: one.repaired for one in targets}
-        targets = [
-            replace(one, repaired=one.repaired + repaired.get(one.id, 0)) for one in await update_targets(connection)
-        ]
+        targets = [one.after(targets) for one in await update_targets(connection)]
     await count_needed(connection)
     return await _add_targets(connection, report, targets)
 

@@ -10,9 +10,11 @@ from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
+from capsa.api.targets.inheritance import count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.space import offer_releases
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -69,6 +71,12 @@ class TargetUpdate(Struct, frozen=True):
     """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
     may_lack_inherited: bool = False
     """Whether a member who has been offline since a revocation may have further files of the revoked computer."""
+
+    def after(self, earlier: Sequence[TargetUpdate]) -> TargetUpdate:
+        """Return this outcome, with the work of the `earlier` updates of the same target added."""
+        same = [self, *(one for one in earlier if one.id == self.id)]
+        copied, repaired = sum(one.copied for one in same), sum(one.repaired for one in same)
+        return replace(self, copied=copied, repaired=repaired, freed=sum(one.freed for one in same))
 
 
 class ImportedTarget(Struct, frozen=True):
@@ -147,6 +155,8 @@ async def update_targets(
     lines = await ask_targets(connection)
     chosen = {line.id: line for line in [named_target(lines, name) for name in names] or lines}
     task = Task.CHECK if check else Task.UPDATE
+    if chosen:
+        await count_inherited(connection)
     return [
         await _update(connection, line, task, may_delete, progress, drop_removed=drop_removed)
         for line in chosen.values()
@@ -165,7 +175,7 @@ async def _update(
     outcome = partial(TargetUpdate, line.id, line.name, same_disk=line.shares_disk, is_disk=not line.address.is_bucket)
     try:
         try:
-            done, freed = await run_task(connection, task, line.id, progress=progress), 0
+            done, freed = await _run_update(connection, task, line.id, progress), 0
         except NoSpaceError as full:
             if may_delete is None:
                 raise
@@ -181,6 +191,10 @@ async def _update(
             return outcome("failed", failure=error.message, advice=error.hint)
         advice = f"{error.hint} To use a new disk in its place, run 'capsa target add FOLDER'."
         return outcome("absent", failure=error.message, advice=advice)
+    if done.lacks_claims:
+        failure = f"{line.name} may lack files of your revoked computers that were not found on any computer."
+        advice = "Plug in their targets, switch on the other computers, and run 'capsa repair'."
+        return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
     if done.lacking:
         [failure] = [one.failure for one in await ask_targets(connection) if one.id == line.id] or [""]
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
@@ -190,6 +204,18 @@ async def _update(
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed
     outcome = partial(outcome, elsewhere=done.elsewhere, may_lack_inherited=done.may_lack_inherited)
     return outcome("current", done.copied, done.repaired, freed)
+
+
+async def _run_update(connection: HomeConnection, task: Task, target: str, progress: Progress) -> TargetWork:
+    """Update a target; if it lacks data, count and update again: it may have brought claims of revoked computers."""
+    first = await run_task(connection, task, target, progress=progress)
+    if first.lacking <= first.elsewhere or not await count_inherited(connection):
+        return first
+    again = await run_task(connection, Task.UPDATE, target, progress=progress)
+    # A collection may follow only an update that found the target as this computer had left it.
+    return replace(
+        again, copied=first.copied + again.copied, repaired=first.repaired + again.repaired, is_collection_due=False
+    )
 
 
 async def note_shared_disks(connection: HomeConnection, source: Path) -> list[str]:

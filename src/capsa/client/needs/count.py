@@ -10,6 +10,7 @@ from typing import Final
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.answers import Presence, ask_holders
+from capsa.client.copies.counts import is_own
 from capsa.client.copies.forecast import prove_remains
 from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.files.blocks import unless_unreadable
@@ -19,7 +20,8 @@ from capsa.client.needs.walk import Need, NeededData
 from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
-from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, Replication
+from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, NeededClaim, Replication
+from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED
@@ -142,6 +144,25 @@ async def grade_snapshots(
     return grading
 
 
+class _UnclaimedInheritance:
+    """Collects `FileCount.unclaimed`."""
+
+    def __init__(self, link: HomeLink, home: NodeId) -> None:
+        self._link = link
+        self._home = home
+        self._is_revoked = {home: False}
+        self.found: dict[ClaimId, NeededClaim] = {}
+
+    async def note(self, need: Need, replication: Replication) -> None:
+        if replication.claimed or replication.released or need.claim == UNCLAIMED or len(self.found) >= LIST_MAX:
+            return
+        if need.device not in self._is_revoked:
+            self._is_revoked[need.device] = await is_own(self._link, need.device, home=self._home)
+        if self._is_revoked[need.device]:
+            blocks = need.version.blocks if need.view and need.version else 1
+            self.found.setdefault(need.claim, NeededClaim(need.claim, max(1, blocks)))
+
+
 async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
     """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read."""
     loop = asyncio.get_running_loop()
@@ -149,7 +170,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
     needed, knows_snapshots = await NeededData.open(link, contents, ()), False
     with unless_unreadable():
         needed, knows_snapshots = await NeededData.open(link, contents), True
-    grading = Grading(needed)
+    grading, inherited = Grading(needed), _UnclaimedInheritance(link, contents.owner.device)
 
     async def readable() -> AsyncIterator[Need]:
         nonlocal is_whole
@@ -167,6 +188,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
                 continue  # the catalog's claim keeps it until the snapshot's is renewed
             if need.is_schedule and replication.released:
                 continue  # nothing can claim it again, and its computer's next backup rewrites it
+            await inherited.note(need, replication)
             if need.is_current:
                 files[replication.grade] += 1
             else:  # whether a snapshot has lost something is decided below
@@ -177,5 +199,14 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
     only_snapshots = not any(files) and bool(needed.snapshots)
     lost_pages = () if contents.gaps or contents.awaited else tuple(contents.missing_pages)[:LIST_MAX]
     rest = Grade.LOST if damaged else rest
-    count = FileCount(tuple(files), rest, summary.marks, int(now), only_snapshots, damaged, lost_pages)
+    count = FileCount(
+        tuple(files),
+        rest,
+        summary.marks,
+        int(now),
+        only_snapshots,
+        damaged,
+        lost_pages,
+        tuple(inherited.found.values()),
+    )
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)

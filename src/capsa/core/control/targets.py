@@ -162,6 +162,8 @@ class TargetWork(Message, array_like=True, frozen=True):
     """If a recovered state lacks blocks, the Unix time of the last one before it that lacked none."""
     may_lack_inherited: bool = False
     """As in `TargetLine`."""
+    lacks_claims: bool = False
+    """Whether `lacking` only stands for files of revoked computers whose claims this computer does not know."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):

@@ -16,7 +16,7 @@ from capsa.core.copies.holder_status import ClaimRange, HolderStatus, count_copi
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
 from capsa.core.members.named_nodes import NamedNodes
-from capsa.core.messages import LIST_MAX, Claims16, Count, Counts, Id, Message, Root, Text
+from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Id, Message, Root, Text
 
 
 class Grade(IntEnum):
@@ -134,13 +134,21 @@ class Marks(Struct, frozen=True, array_like=True):
     interference: Root = b""
 
 
+class NeededClaim(Struct, frozen=True, array_like=True):
+    """A claim that the catalog needs, and how many `blocks` it has at least."""
+
+    claim: Claim16
+    blocks: Count
+
+
 class FileCount(Struct, frozen=True, array_like=True):
     """How many current `files` had each grade, `at` a Unix time.
 
     `rest` is the worst grade of all else that the catalog needs: earlier versions, snapshots, and its own pages.
     `only_snapshots`: there are some, and no current file. `damaged` has the ids of the first snapshots that cannot be
     restored whole. `lost_pages` are the first pages of the catalog that were written off: the count knows nothing of
-    what they list, so it holds only while they stay away.
+    what they list, so it holds only while they stay away. `unclaimed` has the first claims of revoked computers that
+    the node does not know, or knows only in part.
     """
 
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
@@ -150,6 +158,7 @@ class FileCount(Struct, frozen=True, array_like=True):
     only_snapshots: bool = False
     damaged: Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)] = ()
     lost_pages: Annotated[tuple[Id, ...], Meta(max_length=LIST_MAX)] = ()
+    unclaimed: Annotated[tuple[NeededClaim, ...], Meta(max_length=LIST_MAX)] = ()
 
     @property
     def worst(self) -> Grade:
@@ -262,3 +271,5 @@ class KeptCount(Struct, frozen=True, array_like=True):
 
     count: FileCount | None = None
     checked: tuple[Id, ...] = ()
+    discoveries: Count = 0
+    """How many counts met `unclaimed` data or returned pages. Each such count makes all targets outdated."""

@@ -22,6 +22,13 @@ NONCE_SIZE: Final = 12
 STATE_SIZE_MAX: Final = 64 * 1024 * 1024
 
 
+class OmittedClaims(Struct, frozen=True, array_like=True):
+    """Those `claims` of a revoked computer's claim `part` that have lost blocks, and that nothing needs."""
+
+    part: bytes
+    claims: tuple[bytes, ...]
+
+
 class TargetState(Struct, frozen=True, array_like=True):
     """One finished update of one computer. Its first four fields are signed values."""
 
@@ -41,14 +48,21 @@ class TargetState(Struct, frozen=True, array_like=True):
     """Signed releases of claims in the `parts` whose blocks were not copied. The store gets them after this state."""
     unasked: tuple[bytes, ...] = ()
     """The members that may have further claim parts of revoked computers, which the target then lacks."""
+    omitted: tuple[OmittedClaims, ...] = ()
+    """The claims whose missing blocks do not make their parts `incomplete`. Every update decides this again."""
 
     def __repr__(self) -> str:
         return f"TargetState(heads={len(self.heads)})"
 
     @property
+    def with_gaps(self) -> set[bytes]:
+        """Return the parts that lack blocks, whether these are needed or not."""
+        return {*self.incomplete, *(one.part for one in self.omitted)}
+
+    @property
     def digest(self) -> bytes:
         """Return a hash of what is a reason for a new state. Node records change too often for that."""
-        reasons = (self.statements, self.heads, self.secrets, self.parts, self.incomplete, *self.unasked)
+        reasons = (self.statements, self.heads, self.secrets, self.parts, self.incomplete, *self.unasked, *self.omitted)
         return blake3(encode(reasons)).digest(16)
 
 
@@ -59,7 +73,8 @@ def state_key(keys: OwnerKeys) -> bytes:
 
 def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
     """Return the bytes to store under a name; `nonce` is random."""
-    return nonce + AESGCM(key).encrypt(nonce, encode(without_added(state, 1)), _associated(name))
+    fields = min(without_added(state, 1), without_added(state, 2), key=len)
+    return nonce + AESGCM(key).encrypt(nonce, encode(fields), _associated(name))
 
 
 def open_state(sealed: bytes, key: bytes, name: StateName) -> TargetState:

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.control.commands import Done
 from capsa.core.copies import grades as g
-from capsa.core.copies.grades import Grade, KeptCount, Marks, Replication, grade_own, rest_after
+from capsa.core.copies.grades import Grade, Marks, Replication, grade_own, rest_after
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
-from capsa.core.ids import BlockId, ClaimId
-from capsa.errors import DiskError, NoSpaceError, ProtocolError
+from capsa.core.ids import ClaimId
+from capsa.errors import DiskError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -29,8 +29,6 @@ from capsa.node.state.claims import RELEASED_ELSEWHERE
 from capsa.node.state.tables import EMPTIED, REFILLING
 from capsa.runtime import loop_time
 
-_KEPT: Final = "file count"
-_KEPT_SIZE_MAX: Final = 1024 * 1024
 _OUTDATED: Final = Marks(interference=b"returned")
 """Marks that match no others, so that the count is not current, and a loss is suspected."""
 
@@ -58,10 +56,9 @@ class GradeHandlers(Component):
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
         self._catalog = catalog
-        self._kept = KeptCount()
+        self._last_count = replication.last_count
         self._passing: g.FileCount | None = None
         """A count that missed only what may be on computers that were off. It holds until anything changes."""
-        self._recalled = False
         self._rest_until = 0.0
         self._uncopied: tuple[object, bool] = None, False
         """The heads at which the claims were searched for some that want no copies, and the result."""
@@ -70,16 +67,16 @@ class GradeHandlers(Component):
     async def _tell(self, session: Session, message: g.SummarizeGrades, payload: memoryview) -> Answer:
         if message.at_once:
             return await self._find_summary(), ()
-        count = self._passing or (await self._recall()).count
+        count = self._passing or (await self._last_count.recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
         # A computer that answers has all parts that its head needs.
-        await self._remember(checked={head for head in self._census.heard.values() if head})
+        await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
         summary = await self._find_summary()
         return replace(summary, searching=summary.searching or not recent), ()
 
     async def _find_summary(self) -> g.GradeSummary:
-        kept, statuses, faults = await self._recall(), self._liveness.holders(), self._census.faults()
+        kept, statuses, faults = await self._last_count.recall(), self._liveness.holders(), self._census.faults()
         heads, others = self._members.own_heads(), self._census.other_heads().values()
         short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
         short += [(status.durable, status.wanted) for status in await self._damage.summarize()]
@@ -106,7 +103,7 @@ class GradeHandlers(Component):
             _hash(interference) if any(interference) else b"",
         )
         count = self._passing if self._passing and self._passing.marks == marks else kept.count
-        has_grown = count is not None and await self._has_returned(count.lost_pages)
+        has_grown = await self._last_count.has_returned_pages(count)
         return g.GradeSummary(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
             asleep=Grade.ASLEEP in grades,
@@ -122,13 +119,6 @@ class GradeHandlers(Component):
             damaged_own=await self._damage.count_own_blocks(),
             unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
         )
-
-    async def _has_returned(self, lost_pages: Sequence[bytes]) -> bool:
-        """Whether one of these pages is here now. A target gives it without claims, and without any new head."""
-        with suppress(DiskError):  # `status` reports a failed disk
-            pages = [BlockId(page) for page in lost_pages]
-            return bool(pages) and len(await self._storage.store.missing(pages)) < len(pages)
-        return False
 
     async def _is_whole(self) -> bool:
         """Whether the store has the home's own copies."""
@@ -209,25 +199,11 @@ class GradeHandlers(Component):
         if count.marks.heads == summary.marks.heads:
             if count.marks != summary.marks or summary.uploading:  # its grades may be those of any moment between
                 count = replace(count, marks=Marks(count.marks.heads, interference=count.marks.interference))
-            self._passing = count if g.is_passing(count, self._kept.count, summary) else None
+            before = (await self._last_count.recall()).count
+            self._passing = count if g.is_passing(count, before, summary) else None
             if self._passing is None:
-                await self._remember(checked=set(others.values()), count=count)
+                await self._last_count.remember(checked=set(others.values()), count=count)
         return Done(), ()
-
-    async def _recall(self) -> KeptCount:
-        if not self._recalled:
-            stored = await self._load_value(_KEPT, KeptCount, size_max=_KEPT_SIZE_MAX)
-            self._kept, self._recalled = stored or self._kept, True
-        return self._kept
-
-    async def _remember(self, *, checked: set[bytes], count: g.FileCount | None = None) -> None:
-        """Add to the heads that are checked, and keep a new count; on a disk that takes nothing, until a restart."""
-        before = await self._recall()
-        checked = checked.union(before.checked).intersection(self._census.other_heads().values())
-        self._kept = KeptCount(count or before.count, tuple(sorted(checked)))
-        if self._kept != before:
-            with suppress(DiskError, NoSpaceError):
-                await self._save_value(_KEPT, self._kept)
 
 
 def _hash(*values: object) -> bytes:

@@ -10,6 +10,7 @@ use these two, and only say which claim parts are due, and why:
 `inventories` compares sums to find honest losses, `releases` tells holders of ended claims, and `claim_recovery`
 counts the parts that a home from a backup gets back. The parts of the owner's revoked computers are this home's own,
 too: `inheritance_search` finds them, and `inheritance` counts them. `census` watches those of all other computers.
+`last_count` remembers what a command found when it compared all these claims with the catalog.
 
 May use, of the packages beside it: `blocks`, `peers`, `state`.
 """

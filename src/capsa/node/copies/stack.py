@@ -21,6 +21,7 @@ from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies
+from capsa.node.copies.last_count import LastCount
 from capsa.node.copies.offload import Offloader
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.rebalancer import Rebalancer
@@ -52,6 +53,7 @@ class ReplicationStack:
         peers.members.on_change = self.inheritance_search.wake
         self.sums = InventorySums(context)
         self.census = Census(context, peers, self.releases)
+        self.last_count = LastCount(context, peers, self.census, self.inheritance_search)
         self.damage = KnownDamage(context, peers, self.replicator, self.census)
         fetcher.on_lacking = self.damage.strike
         self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance, self.damage)

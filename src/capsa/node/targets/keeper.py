@@ -12,7 +12,7 @@ from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import DeviceMark, HeldBack, TargetAddress, TargetLine, Task
-from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
@@ -67,6 +67,7 @@ class TargetKeeper(Component, TaskOwner):
         self._members = peers.members
         self._pause = replication.pause
         self._inheritance_search = replication.inheritance_search
+        self._last_count = replication.last_count
         self.recovery = TargetRecovery(context, peers, replication, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery)
@@ -107,14 +108,19 @@ class TargetKeeper(Component, TaskOwner):
             with suppress(CapsaError, TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
                     await site.locate()
+        heads = record.heads
+        if await self._misses_discovery(record):
+            heads = tuple(
+                mark for mark in heads if not self._members.is_revoked(self._config.owner, NodeId(mark.device))
+            )
         return TargetLine(
             record.id,
             record.name,
             site.address,
             record.added,
             record.updated,
-            record.heads,
-            is_current=self._is_current(record),
+            heads,
+            is_current=await self._is_current(record),
             is_present=site.is_present,
             is_busy=site.turn.locked(),
             shares_disk=record.shares_disk,
@@ -127,16 +133,21 @@ class TargetKeeper(Component, TaskOwner):
             has_read_error=site.has_read_error,
         )
 
-    def _is_current(self, record: TargetRecord) -> bool:
+    async def _is_current(self, record: TargetRecord) -> bool:
         """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.
 
         A member who has answered since its last update, or has left and handed on what it held, may have brought
         claims that the target lacks.
         """
-        if not record.updated or record.failure:
+        if not record.updated or record.failure or await self._misses_discovery(record):
             return False
         has_answered = set(record.unasked).difference(self._inheritance_search.unasked)
         return not has_answered and set(marks_of(self._updater.heads())) <= set(record.heads)
+
+    async def _misses_discovery(self, record: TargetRecord) -> bool:
+        """Whether files of revoked computers have turned up that a target's last update did not know. No head tells."""
+        kept = await self._last_count.recall()
+        return record.discoveries != kept.discoveries or await self._last_count.lacks_claims()
 
     # --- tasks
 
@@ -192,7 +203,9 @@ class TargetKeeper(Component, TaskOwner):
             site.rests_until = loop_time() + _REST_SECONDS
         site.has_read_error = False
         progress.is_collection_due = self._collector.is_due(site, progress)
-        if progress.lacking:
+        if progress.lacks_claims:  # a failure would tell the status that the files are not on it, but they may be
+            await self._note_failure(site.id, "")
+        elif progress.lacking:
             await self._note_failure(site.id, self._describe_lack(name, progress))
 
     def _describe_lack(self, name: str, progress: Progress) -> str:
@@ -294,10 +307,10 @@ class TargetKeeper(Component, TaskOwner):
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if not site.address.is_bucket:
                 await site.locate()
-            if loop_time() < site.rests_until or (self._is_current(record) and not is_daily):
+            if loop_time() < site.rests_until or (await self._is_current(record) and not is_daily):
                 return
             await self.work(Task.UPDATE, site.id, Progress())
-            if is_daily and not site.address.is_bucket and self._is_current(self.registry.get(site.id)):
+            if is_daily and not site.address.is_bucket and await self._is_current(self.registry.get(site.id)):
                 await self._scrub(site)
 
     async def _scrub(self, site: Site) -> None:

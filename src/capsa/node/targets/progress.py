@@ -20,6 +20,7 @@ class Progress(Struct):
     elsewhere: set[BlockId] = set()
     complete_as_of: int = 0
     may_lack_inherited: bool = False
+    lacks_claims: bool = False
     awaited: list[NodeId] = []
     """The members that may have claims of revoked computers which an update could not know."""
     unasked: set[bytes] = set()
@@ -41,4 +42,5 @@ class Progress(Struct):
             len(self.elsewhere),
             self.complete_as_of,
             self.may_lack_inherited,
+            self.lacks_claims,
         )

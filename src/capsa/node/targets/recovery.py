@@ -6,7 +6,7 @@ nothing that is newer. Large blocks stay on the target (`capsa.stores.targets.ti
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -45,6 +45,13 @@ async def live_blocks(store: StoreWithReleases, part: ClaimPart, now: float) -> 
     return {block: item.claim for item in items for block in item.ids}
 
 
+def blocks_only_of(part: ClaimPart, claims: Container[bytes], released: Container[ClaimId]) -> set[BlockId]:
+    """Return the blocks of some claims that no other claim of their part keeps."""
+    blocks = {block for item in part.items if item.claim in claims for block in item.ids}
+    others = (item for item in part.items if item.claim not in claims)
+    return blocks.difference(*(item.ids for item in others if item.claim not in released or item.retain_until))
+
+
 def marks_of(heads: Sequence[Head]) -> tuple[DeviceMark, ...]:
     """Return by what a catalog is recognised in a `TargetRecord`."""
     return tuple(DeviceMark(head.device, head.sequence) for head in heads[:LIST_MAX])
@@ -72,6 +79,7 @@ class TargetRecovery(Component):
         self._secrets = peers.secrets
         self._releases = replication.releases
         self._inheritance = replication.inheritance
+        self._last_count = replication.last_count
         self._registry = registry
 
     async def recover(self, site: Site, progress: Progress) -> None:
@@ -83,8 +91,10 @@ class TargetRecovery(Component):
                 heads += await self.take_in(site, store, states, progress)
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
         if not progress.lacking and not self._registry.get(site.id).updated:
-            unasked = tuple(sorted(progress.unasked))
-            await self._registry.change(site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked)
+            unasked, discoveries = tuple(sorted(progress.unasked)), (await self._last_count.recall()).discoveries
+            await self._registry.change(
+                site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
+            )
 
     async def take_in(
         self, site: Site, store: StoreWithReleases, states: Sequence[StateName], progress: Progress
@@ -94,7 +104,8 @@ class TargetRecovery(Component):
             return []
         name, state = newest
         await self._take_releases(state.releases)
-        await self.take_claims(store, state.parts, progress, target=site.id)
+        omitted = {claim for one in state.omitted for claim in one.claims}
+        await self.take_claims(store, state.parts, progress, target=site.id, omitted=omitted)
         await self._take_old_heads(site, [one for one in states if one <= name])
         await self.learn(state)
         progress.as_of = max(progress.as_of, name.time)
@@ -126,9 +137,18 @@ class TargetRecovery(Component):
                 await self._on_disk(self._state.database.write, partial(old_heads.add, heads, name.time))
 
     async def take_claims(
-        self, store: StoreWithReleases, digests: Sequence[bytes], progress: Progress, *, target: str | None
+        self,
+        store: StoreWithReleases,
+        digests: Sequence[bytes],
+        progress: Progress,
+        *,
+        target: str | None,
+        omitted: Container[bytes] = (),
     ) -> None:
-        """Take in claim parts with their releases. Without a `target` that keeps them, copy all blocks, too."""
+        """Take in claim parts with their releases. Without a `target` that keeps them, copy all blocks, too.
+
+        A block that only `omitted` claims name does not count as lacking.
+        """
         owner = self._config.owner
         for digest in digests:
             try:
@@ -149,7 +169,8 @@ class TargetRecovery(Component):
                 await self._storage.store.claim(part)
                 if self._members.is_inherited(part):  # the search for these may have ended before
                     await self._inheritance.take(part)
-                progress.lacking.update(await self._storage.store.missing(list(blocks)))
+                spared = blocks_only_of(part, omitted, ended)
+                progress.lacking.update(await self._storage.store.missing([one for one in blocks if one not in spared]))
 
     async def take_released(self, store: StoreWithReleases, digests: Sequence[bytes], progress: Progress) -> None:
         """After `take_claims`, copy the blocks of released claims that a store still has in its bin."""

@@ -53,6 +53,8 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     """The catalogs of revoked computers whose claims were all known at its last update; `heads` lacks merged ones."""
     unasked: tuple[bytes, ...] = ()
     """The members that had not listed the claims of the revoked computers then."""
+    discoveries: int = 0
+    """`KeptCount.discoveries` when that update began."""
 
     def excuses(self, incomplete: Set[bytes], heads: tuple[DeviceMark, ...]) -> bool:
         """Whether incomplete parts concern only the snapshots that the target is known to lack."""

@@ -24,7 +24,7 @@ from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import binning_time, reserve_size
 from capsa.core.targets.layout import StateName
-from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
+from capsa.core.targets.state import NONCE_SIZE, OmittedClaims, TargetState, seal_state
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
@@ -32,7 +32,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.progress import Progress
-from capsa.node.targets.recovery import TargetRecovery, live_blocks, marks_of
+from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blocks, marks_of
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
@@ -67,6 +67,7 @@ class _Copy(Struct):
 
     whole: set[bytes] = set()
     incomplete: set[bytes] = set()
+    omitted: dict[bytes, OmittedClaims] = {}
     releases: set[bytes] = set()
     still_listed: Set[ClaimId] = frozenset()
     """As `TargetUpdater.still_listed`: these claims count as not released."""
@@ -90,6 +91,7 @@ class TargetUpdater(Component):
         self._links = peers.links
         self._fetcher = replication.fetcher
         self._inheritance_search = replication.inheritance_search
+        self._last_count = replication.last_count
         self._registry = registry
         self._recovery = recovery
         self._foreign: dict[bytes, int] = {}
@@ -161,6 +163,9 @@ class TargetUpdater(Component):
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
             await self._take_in_others(site, prefix)
+            # Before the parts are listed: this update may miss a claim that is signed again later.
+            discoveries = (await self._last_count.recall()).discoveries
+            lacked_claims = await self._last_count.lacks_claims()
             await self._fill_reserve(site, store, prefix, is_first=not states)
             if check:
                 await self.scrub(store, 0, None)
@@ -177,10 +182,12 @@ class TargetUpdater(Component):
             unproven = self._unproven_heads() if unasked else []
             inherited = [head for head in self._revoked_heads() if head not in unproven]
             progress.may_lack_inherited = bool(unasked)  # even the newest known head need not be the last one
-            if unproven and awaited:  # a head's digest stands for the parts that are not known
+            if unproven and awaited:
                 progress.awaited = awaited
-                progress.lacking.update(BlockId(head.digest) for head in unproven)
-                copy.incomplete.update(head.digest for head in unproven)
+                _note_unknown_parts(unproven, copy, progress)
+            elif lacked_claims and progress.lacking == progress.elsewhere:
+                progress.lacks_claims = True
+                _note_unknown_parts(self._revoked_heads() or heads, copy, progress)
             await self._check_catalog(store, heads)
             await store.flush()
             state = self._state_with(heads, copy, unasked if unproven else ())
@@ -198,6 +205,7 @@ class TargetUpdater(Component):
                 failure="",
                 inherited=marks_of(inherited),
                 unasked=tuple(unasked),
+                discoveries=discoveries,
             )
             if not progress.lacking:
                 await done(lacks=(), excused=())
@@ -246,7 +254,7 @@ class TargetUpdater(Component):
         """Return what a store has by its `last` state. Unless that `is_trusted`, all blocks are looked for."""
         copy, owner = _Copy(), self._config.owner
         if last is not None and is_trusted:
-            copy.whole = set(last.parts).difference(last.incomplete).intersection(await store.parts(owner))
+            copy.whole = set(last.parts).difference(last.with_gaps).intersection(await store.parts(owner))
             for signed in last.releases:
                 claims = ReleaseNote.parse(signed, self._config.network).claims
                 if len(await store.released(owner, claims)) < len(set(claims)):
@@ -258,6 +266,7 @@ class TargetUpdater(Component):
     ) -> None:
         """Decide on the parts that the home's store does not list. It may have released them, or lost them."""
         owner, earlier = self._config.owner, set(last.parts if last else ())
+        with_gaps = last.with_gaps if last else set()
         there, here = set(await store.parts(owner)), set(await self._storage.store.parts(owner))
         for digest in sorted((earlier & there) - here):
             with suppress(IntegrityError, NotFoundError):
@@ -266,10 +275,9 @@ class TargetUpdater(Component):
                 released -= copy.still_listed
                 if len(released) == len(part.items):
                     copy.whole.discard(digest)
-                elif last and digest in last.incomplete:
+                elif digest in with_gaps:
                     blocks = {block: item.claim for block, _, item in part.blocks if item.claim not in released}
-                    is_whole = await self.copy_part(site, store, part, blocks, progress)
-                    (copy.whole if is_whole else copy.incomplete).add(digest)
+                    await self._add_part(site, store, part, blocks, copy, progress)
                 else:
                     copy.whole.add(digest)
         if lost := set(await self._storage.store.lost_parts()) - copy.whole:
@@ -302,8 +310,7 @@ class TargetUpdater(Component):
                 due = [one for digest in digests if (one := await self._read_part(digest, copy.still_listed))]
                 is_last &= heads == self.heads()
                 for one in due:
-                    is_whole = await self.copy_part(site, store, one.part, one.blocks, progress)
-                    (copy.whole if is_whole else copy.incomplete).add(one.part.digest)
+                    await self._add_part(site, store, one.part, one.blocks, copy, progress)
                     copy.releases.update(one.releases)
             tried.update(new)
             if is_last:
@@ -327,13 +334,29 @@ class TargetUpdater(Component):
 
     async def copy_part(
         self, site: Site, store: TargetStore, part: ClaimPart, blocks: Mapping[BlockId, ClaimId], progress: Progress
-    ) -> bool:
-        """Store these blocks of a part, then the part; return whether all were found."""
+    ) -> None:
+        """Store these blocks of a part, then the part, outside of an update."""
+        await self._add_part(site, store, part, blocks, _Copy(), progress)
+
+    async def _add_part(
+        self,
+        site: Site,
+        store: TargetStore,
+        part: ClaimPart,
+        blocks: Mapping[BlockId, ClaimId],
+        copy: _Copy,
+        progress: Progress,
+    ) -> None:
+        """Store these blocks of a part, then the part, and note in the `copy` whether it has all that is needed."""
         wanted = {block: blocks[block] for block in await store.missing(list(blocks))}
         lacking = await self._copy_blocks(store, wanted, part.sizes, progress)
         await store.claim(part)
+        if lacking and (unneeded := await self._last_count.find_unneeded(part) - copy.still_listed):
+            released = set(await self._segments.released_in(part.digest)) - copy.still_listed
+            if blocks_only_of(part, unneeded, released).issuperset(lacking):
+                copy.omitted[part.digest], lacking = OmittedClaims(part.digest, tuple(sorted(unneeded))), []
         await self._note_lacking(site, lacking, progress)
-        return not lacking
+        (copy.incomplete if lacking else copy.whole).add(part.digest)
 
     async def _repair(self, site: Site, store: TargetStore, progress: Progress) -> None:
         """Write those of the damaged and deleted blocks again that are still needed."""
@@ -395,6 +418,7 @@ class TargetUpdater(Component):
             tuple(sorted(copy.incomplete)),
             tuple(sorted(copy.releases)),
             tuple(sorted(unasked)),
+            tuple(copy.omitted[digest] for digest in sorted(copy.omitted)),
         )
 
     async def _write_state(self, site: Site, store: TargetStore, state: TargetState, name: StateName) -> None:
@@ -441,6 +465,12 @@ class TargetUpdater(Component):
                 return position
             if store.outage is not None:
                 raise store.outage
+
+
+def _note_unknown_parts(heads: Sequence[Head], copy: _Copy, progress: Progress) -> None:
+    """Let the digest of each head stand for the parts that its catalog needs, and that are not known."""
+    progress.lacking.update(BlockId(head.digest) for head in heads)
+    copy.incomplete.update(head.digest for head in heads)
 
 
 def _inheritance_pending() -> BusyError:

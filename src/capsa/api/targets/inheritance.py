@@ -1,0 +1,36 @@
+"""Tell the node what the revoked computers' catalogs need, before it updates a target from their claims."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.copies.counts import wait_for_inheritance
+from capsa.client.copies.replication import ask_summary
+from capsa.client.needs.count import count_files
+from capsa.client.needs.unneeded import disregard_unnamed
+from capsa.errors import CapsaError
+
+_SEARCH_SECONDS: Final = 60.0
+
+
+async def count_inherited(connection: HomeConnection) -> bool:
+    """Count the needed data if the node's last count leaves doubts.
+
+    Returns False, and does nothing, if the keys are locked, or if no computer is revoked.
+    """
+    link = connection.link
+    if connection.opened is None or not (await connection.roster()).revoked_devices(connection.home.owner):
+        return False
+    with suppress(TimeoutError):  # the update then says what it waits for
+        async with asyncio.timeout(_SEARCH_SECONDS):
+            await wait_for_inheritance(link)
+    with suppress(CapsaError):  # then the last count decides
+        # This comes before the summary, because reading the catalog can fetch lost pages from a target.
+        await disregard_unnamed(link, await connection.contents())
+        summary = await ask_summary(link)
+        if summary.count is None or summary.unchecked or (summary.suspects_loss and summary.current is None):
+            await count_files(link, await connection.contents(), summary, connection.clock.now())
+    return True

@@ -1,0 +1,102 @@
+"""Remember the last count of the owner's files: without keys, it is all that the node knows of what is needed.
+
+The claims of a revoked computer can differ from what its catalog needs in both directions. Needed claims may have been
+lost with their holders, and a computer that was lost during a put leaves claims that nothing needs. A target is filled
+from the claims, so only a count can tell whether it has everything.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Set
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.grades import FileCount, Grade, KeptCount
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import DiskError, NoSpaceError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.census import Census
+from capsa.node.copies.inheritance_search import InheritanceSearch
+from capsa.node.peer_stack import PeerStack
+
+_KEPT: Final = "file count"
+_KEPT_SIZE_MAX: Final = 1024 * 1024
+
+
+class LastCount(Component):
+    """The `KeptCount` in `state.db`, and what follows from it for the claims of revoked computers."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, census: Census, search: InheritanceSearch) -> None:
+        super().__init__(context)
+        self._members = peers.members
+        self._census = census
+        self._search = search
+        self._kept = KeptCount()
+        self._recalled = False
+
+    async def recall(self) -> KeptCount:
+        if not self._recalled:
+            stored = await self._load_value(_KEPT, KeptCount, size_max=_KEPT_SIZE_MAX)
+            self._kept, self._recalled = stored or self._kept, True
+        return self._kept
+
+    async def remember(self, *, checked: set[bytes], count: FileCount | None = None) -> None:
+        """Add to the heads that are checked, and keep a new count; on a disk that takes nothing, until a restart."""
+        is_discovery = count is not None and await self._is_discovery(count)
+        before = await self.recall()
+        checked = checked.union(before.checked).intersection(self._census.other_heads().values())
+        self._kept = KeptCount(count or before.count, tuple(sorted(checked)), before.discoveries + is_discovery)
+        if self._kept != before:
+            with suppress(DiskError, NoSpaceError):
+                await self._save_value(_KEPT, self._kept)
+
+    async def _is_discovery(self, count: FileCount) -> bool:
+        """Whether a new count has met files that earlier updates of targets may have missed."""
+        before = (await self.recall()).count
+        if await self.has_returned_pages(before):
+            return True
+        return bool(count.unclaimed) and not self._search.unasked
+
+    async def has_returned_pages(self, count: FileCount | None) -> bool:
+        """Whether one of a count's lost pages is here now. A target gives it without claims, and without a new head."""
+        with suppress(DiskError):  # `status` reports a failed disk
+            pages = [BlockId(page) for page in count.lost_pages] if count else []
+            return bool(pages) and len(await self._storage.store.missing(pages)) < len(pages)
+        return False
+
+    async def lacks_claims(self) -> bool:
+        """Whether a revoked computer's catalog may need claims that neither this node nor a member knows."""
+        count = (await self.recall()).count
+        if await self.has_returned_pages(count):
+            return bool(self._members.revoked_devices())
+        if count is None or not count.unclaimed or self._search.unasked:
+            return False
+        if len(count.unclaimed) == LIST_MAX:  # there may be more
+            return True
+        claims = [ClaimId(one.claim) for one in count.unclaimed]
+        known = dict(zip(claims, await self._on_disk(self._state.copies.block_counts, claims), strict=True))
+        missing = [claim for claim, one in zip(claims, count.unclaimed, strict=True) if known[claim] < one.blocks]
+        return len(await self._storage.segments.released(self._config.owner, missing)) < len(missing)
+
+    async def find_unneeded(self, part: ClaimPart) -> Set[ClaimId]:
+        """Return the claims of an inherited part that have lost a block, and that the last count shows to be unneeded.
+
+        These are the claims that a command had the node disregard. If the catalog needed one of them, the count would
+        have found a loss.
+        """
+        if not self._members.is_inherited(part) or not await self._accounts_for_everything():
+            return frozenset()
+        counted = await self._on_disk(self._state.copies.counted_claims, part.digest)
+        disregarded = {item.claim for item in part.items}.difference(counted)
+        watched = await self._census.grade(sorted(disregarded))
+        return {claim for claim in disregarded if claim not in watched or watched[claim][0].grade >= Grade.UNKNOWN}
+
+    async def _accounts_for_everything(self) -> bool:
+        """Whether the last count found all needed data, and the revoked computers' catalogs have not grown since."""
+        kept, heads = await self.recall(), self._census.other_heads()
+        revoked = {head for device, head in heads.items() if self._members.is_revoked(self._config.owner, device)}
+        if kept.count is None or kept.count.worst >= Grade.UNKNOWN or not revoked.issubset(kept.checked):
+            return False
+        return not await self.has_returned_pages(kept.count)
