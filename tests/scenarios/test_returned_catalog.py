@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.health.verdict import ask_health
 from capsa.api.members.revoke import revoke
@@ -23,11 +24,13 @@ pytestmark = pytest.mark.gate
 SECOND = "/media/second"
 
 
-async def lose_all_but_the_drive(world, folder, *, counted=True):
+async def lose_all_but_the_drive(world, folder, *, counted=True, absent=()):
     """Return the household once Ann's new computer has her drive as a target, and nothing else has her old files."""
-    ann = Household(world, folder, ["ben"])
+    ann = Household(world, folder, ["ben", *absent])
     circle = ann.circle
     await circle.gather()
+    for name in absent:
+        await circle.cut_power(name)
     await ann.add(ann.usb)
     await ann.put("old", wait=True)
     await ann.snapshot()
@@ -117,9 +120,6 @@ def test_a_second_drive_is_not_current_while_the_first_one_is_pulled(tmp_path, l
         assert (update.state, "revoked computers" in update.failure) == ("failed", True)
 
         places.plug(ann.usb, USB)
-        if friend_sleeps:
-            ann.circle.start("ben")
-        await ann.circle.met("new", "ben")
         await ann.update("new")
         await ann.check(second)
 
@@ -162,5 +162,59 @@ def test_updates_succeed_again_once_the_files_of_a_lost_drive_are_removed(tmp_pa
         await ann.remove("old", "new")
         await ann.update("new")
         await ann.check(second)
+
+    simulate(main, 0)
+
+
+def test_its_files_are_copied_although_a_member_has_never_answered(tmp_path):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path, counted=False, absent=["cat"])
+        ann.pass_days(40)
+        await ann.add(second := SimDrive(), SECOND, at="new")
+        await ann.update("new")
+        await ann.check(second)
+
+    simulate(main, 0)
+
+
+@pytest.mark.parametrize("was_read", [True, False])
+def test_its_files_are_copied_although_another_computer_has_repaired_them(tmp_path, was_read):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path)
+        second = await add_second_drive(ann)
+        if was_read:
+            await ann.at("new", ask_health)
+        ann.circle.places("new").pull(ann.usb)
+        ann.add_computer("laptop", via="ben")
+        await ann.circle.met("laptop", "new", "ben")
+        await ann.add(ann.usb, at="laptop")
+        await ann.at("laptop", repair_copies)
+        await asyncio.sleep(120)
+        await ann.update("new")
+        await ann.check(second)
+
+    simulate(main, 0)
+
+
+def test_inherited_files_that_another_computer_has_compacted_are_not_taken_for_unclaimed(tmp_path):
+    async def main(world):
+        ann = Household(world, tmp_path, ["ben"])
+        await ann.circle.gather()
+        await ann.put(*"abcdef", size=10_000, wait=True)
+        for name in "bcdef":
+            await ann.remove(name)
+        await ann.circle.completed("ann", within=60)
+        await ann.circle.cut_power("ann")
+        for name in ("new", "laptop"):
+            ann.add_computer(name, via="ben")
+        await ann.circle.met("new", "laptop", "ben")
+        await ann.at("new", revoke, format_id(ann.circle.members["ann"].device.node))
+        await ann.add(ann.usb, at="new")
+        await ann.update("new")
+        await asyncio.sleep(60)
+        assert (await ann.at("laptop", compact, puts=True)).moved
+        await asyncio.sleep(60)
+        await ann.at("new", ask_health)
+        await ann.update("new", locked=True)
 
     simulate(main, 0)

@@ -34,8 +34,8 @@ def test_messages_are_frozen(vector):
         for marks in filter(None, (fields.get("marks"), fields["count"] and fields["count"][2])):
             assert marks.pop() == ""
         assert not fields["count"] or [fields["count"].pop() for _ in range(3)] == [[], [], []]
-    if vector["kind"] == "Grades":  # each detail has grown by the number that its goal was lowered by
-        assert all(detail.pop() == 0 for detail in fields["details"])
+    if vector["kind"] == "Grades":  # each detail has grown by `waived` and `watched`
+        assert all([detail.pop(), detail.pop()] == [False, 0] for detail in fields["details"])
     assert list(fields.items())[: len(vector["fields"])] == list(vector["fields"].items())
 
 

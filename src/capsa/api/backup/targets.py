@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
-from capsa.api.copies.reconciliation import renew_claims
+from capsa.api.copies.reconciliation import renew_for_targets
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
@@ -86,7 +86,7 @@ async def sync_targets(
         connection, names, check=check, may_delete=may_delete, drop_removed=drop_removed, progress=progress
     )
     if done and connection.opened is not None:
-        is_renewed = any(one.state == "failed" for one in done) and await _claim_inherited(connection)
+        is_renewed = await _claim_inherited(connection, done)
         if await _join_fork(connection) or is_renewed:
             return [one.after(done) for one in await update_targets(connection, names, progress=progress)]
     return done
@@ -111,11 +111,11 @@ async def _copy_removals(connection: HomeConnection) -> None:
             await link.ask(RemovalsCopied(marks), Done)
 
 
-async def _claim_inherited(connection: HomeConnection) -> bool:
-    """Renew the lost claims of revoked computers, since only claimed data is copied; return whether any was renewed."""
-    with suppress(CapsaError):  # the update has said that files are missing
-        count = (await glance_at_summary(connection.link)).count
-        return count is not None and bool(count.unclaimed) and await renew_claims(connection) > 0
+async def _claim_inherited(connection: HomeConnection, updates: Sequence[TargetUpdate]) -> bool:
+    """Renew the claims of revoked computers that these updates may have lacked; return whether there were any."""
+    if any(one.state == "failed" or one.may_lack_inherited for one in updates):
+        with suppress(CapsaError):  # the updates have said that files may be missing
+            return await renew_for_targets(connection) > 0
     return False
 
 

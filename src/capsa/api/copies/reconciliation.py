@@ -94,7 +94,7 @@ async def repair_copies(
         report = await verify_copies(connection, key, deep=deep, repair=True, **observers)
         return await _add_targets(connection, report, targets)
     await wait_for_inheritance(connection.link)
-    renewed = await renew_claims(connection)
+    renewed = await renew_claims(connection) + (await renew_for_targets(connection) if targets else 0)
     report = await verify_copies(connection, deep=deep, repair=True, **observers)
     if report.damaged_snapshots and (healed := await renew_claims(connection)):  # the damage was not known before
         renewed += healed
@@ -133,6 +133,16 @@ async def renew_claims(connection: HomeConnection) -> int:
     with if_possible():
         for path in await follow_compactions(connection):
             _log.warning(INVALID_CAP, path)
+    return renewed
+
+
+async def renew_for_targets(connection: HomeConnection) -> int:
+    """Sign the inherited claims that the last count missed, since targets get only claimed data; return how many."""
+    count, renewed = (await glance_at_summary(connection.link)).count, 0
+    if count is not None and count.unclaimed:
+        async with snapshot_service(connection) as snapshots:
+            with if_possible():
+                renewed = await Renewal(connection.files(), snapshots).run_for_targets()
     return renewed
 
 

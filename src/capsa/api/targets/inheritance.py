@@ -31,6 +31,7 @@ async def count_inherited(connection: HomeConnection) -> bool:
         # This comes before the summary, because reading the catalog can fetch lost pages from a target.
         await disregard_unnamed(link, await connection.contents())
         summary = await ask_summary(link)
-        if summary.count is None or summary.unchecked or (summary.suspects_loss and summary.current is None):
+        is_doubtful = summary.count is None or summary.count.unclaimed or summary.suspects_loss
+        if summary.unchecked or (is_doubtful and summary.current is None):
             await count_files(link, await connection.contents(), summary, connection.clock.now())
     return True

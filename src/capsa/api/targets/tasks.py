@@ -155,12 +155,14 @@ async def update_targets(
     lines = await ask_targets(connection)
     chosen = {line.id: line for line in [named_target(lines, name) for name in names] or lines}
     task = Task.CHECK if check else Task.UPDATE
-    if chosen:
-        await count_inherited(connection)
-    return [
+    has_inherited = bool(chosen) and await count_inherited(connection)
+    updates = [
         await _update(connection, line, task, may_delete, progress, drop_removed=drop_removed)
         for line in chosen.values()
     ]
+    if has_inherited:  # a target may have brought what that count missed, and a status with locked keys cannot count
+        await count_inherited(connection)
+    return updates
 
 
 async def _update(
@@ -192,8 +194,11 @@ async def _update(
         advice = f"{error.hint} To use a new disk in its place, run 'capsa target add FOLDER'."
         return outcome("absent", failure=error.message, advice=advice)
     if done.lacks_claims:
-        failure = f"{line.name} may lack files of your revoked computers that were not found on any computer."
-        advice = "Plug in their targets, switch on the other computers, and run 'capsa repair'."
+        failure = f"{line.name} may lack files of your revoked computers, because this computer does not have them."
+        advice = (
+            "Plug in their targets, switch on the other computers, and run 'capsa repair'. If data stays lost, "
+            "give it up with 'capsa rm PATH --version N' or 'capsa forget ID'."
+        )
         return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
     if done.lacking:
         [failure] = [one.failure for one in await ask_targets(connection) if one.id == line.id] or [""]

@@ -10,18 +10,18 @@ from typing import Final
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.answers import Presence, ask_holders
-from capsa.client.copies.counts import is_own
 from capsa.client.copies.forecast import prove_remains
 from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.listings.snapshots import StoredSnapshot, is_whole_record
+from capsa.client.needs.inherited import InheritedNeeds
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, NeededClaim, Replication
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED
@@ -144,25 +144,6 @@ async def grade_snapshots(
     return grading
 
 
-class _UnclaimedInheritance:
-    """Collects `FileCount.unclaimed`."""
-
-    def __init__(self, link: HomeLink, home: NodeId) -> None:
-        self._link = link
-        self._home = home
-        self._is_revoked = {home: False}
-        self.found: dict[ClaimId, NeededClaim] = {}
-
-    async def note(self, need: Need, replication: Replication) -> None:
-        if replication.claimed or replication.released or need.claim == UNCLAIMED or len(self.found) >= LIST_MAX:
-            return
-        if need.device not in self._is_revoked:
-            self._is_revoked[need.device] = await is_own(self._link, need.device, home=self._home)
-        if self._is_revoked[need.device]:
-            blocks = need.version.blocks if need.view and need.version else 1
-            self.found.setdefault(need.claim, NeededClaim(need.claim, max(1, blocks)))
-
-
 async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
     """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read."""
     loop = asyncio.get_running_loop()
@@ -170,7 +151,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
     needed, knows_snapshots = await NeededData.open(link, contents, ()), False
     with unless_unreadable():
         needed, knows_snapshots = await NeededData.open(link, contents), True
-    grading, inherited = Grading(needed), _UnclaimedInheritance(link, contents.owner.device)
+    grading, inherited, to_renew = Grading(needed), InheritedNeeds(needed), dict[ClaimId, NeededClaim]()
 
     async def readable() -> AsyncIterator[Need]:
         nonlocal is_whole
@@ -180,6 +161,10 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
             is_whole = knows_snapshots
 
     async for graded in grading.grade(readable()):
+        for need in await inherited.find_unclaimed(graded) if len(to_renew) < LIST_MAX else ():
+            to_renew[need.claim] = NeededClaim(
+                need.claim, max(1, need.version.blocks if need.view and need.version else 1)
+            )
         unclaimed = [need.version for need, _ in graded if need.claim == UNCLAIMED and need.version]
         views = await contents.look_up_all(version.key for version in unclaimed)
         listed = {version.cap for view in views.values() for version in view.readable}
@@ -188,7 +173,6 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
                 continue  # the catalog's claim keeps it until the snapshot's is renewed
             if need.is_schedule and replication.released:
                 continue  # nothing can claim it again, and its computer's next backup rewrites it
-            await inherited.note(need, replication)
             if need.is_current:
                 files[replication.grade] += 1
             else:  # whether a snapshot has lost something is decided below
@@ -207,6 +191,6 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         only_snapshots,
         damaged,
         lost_pages,
-        tuple(inherited.found.values()),
+        tuple(to_renew.values())[:LIST_MAX],
     )
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,11 +23,12 @@ from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.claim.signer import OpenClaim
 from capsa.client.copies.counts import is_own
-from capsa.client.copies.replication import ask_replication, wait_for_census
+from capsa.client.copies.replication import ask_replication, do_all_answer, wait_for_census
 from capsa.client.copies.verification import find_holdings
 from capsa.client.files.blocks import blocks_of, unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.needs.count import Grading
+from capsa.client.needs.inherited import InheritedNeeds
 from capsa.client.needs.releases import file_of
 from capsa.client.needs.walk import Need, NeededData
 from capsa.client.puts.file_writer import Files
@@ -48,6 +50,9 @@ from capsa.core.snapshots.differences import content_of
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.core.snapshots.record import SHARED
 from capsa.errors import ChangedError, NoSpaceError, NotFoundError
+
+_FAILURES_MAX: Final = 8
+"""How many files may be sought in vain in a row while members are offline. Each search waits for these members."""
 
 
 class Renewal:
@@ -83,6 +88,20 @@ class Renewal:
                 await self._reinstate(some)
         if in_snapshots:
             await self._rewrite_snapshots(needed, in_snapshots)
+        return self._renewed
+
+    async def run_for_targets(self) -> int:
+        """Sign the claims that targets lack of revoked computers, and return their number.
+
+        Unlike `run`, this does not wait for members that may have such a claim, or rely on another computer's.
+        """
+        needed = await NeededData.open(self._link, await self._files.catalog.contents())
+        inherited, failures, are_all_online = InheritedNeeds(needed), 0, await do_all_answer(self._link)
+        async for graded in Grading(needed).grade(self._learning_releases(needed.everything())):
+            for need in await inherited.find_unclaimed(graded):
+                failures = 0 if await self._sign_again(need) else failures + 1
+                if failures == _FAILURES_MAX and not are_all_online:
+                    return self._renewed
         return self._renewed
 
     async def _learning_releases(self, needs: AsyncIterator[Need]) -> AsyncIterator[Need]:

@@ -56,6 +56,8 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
     released: bool = False
     waived: Count = 0
     """By how many copies the owner has lowered the goal. Releases and keep rules do not allow for that."""
+    watched: bool = False
+    """Whether the node only watches the claim: it neither repairs it nor copies it to targets."""
 
     @property
     def has_enough(self) -> bool:
@@ -148,7 +150,7 @@ class FileCount(Struct, frozen=True, array_like=True):
     `only_snapshots`: there are some, and no current file. `damaged` has the ids of the first snapshots that cannot be
     restored whole. `lost_pages` are the first pages of the catalog that were written off: the count knows nothing of
     what they list, so it holds only while they stay away. `unclaimed` has the first claims of revoked computers that
-    the node does not know, or knows only in part.
+    the node does not know in full, or only watches.
     """
 
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]

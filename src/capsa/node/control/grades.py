@@ -156,7 +156,8 @@ class GradeHandlers(Component):
             found, known = watched.get(claim, (None, 0))
             if found is None or known < blocks or claim in released:
                 return Replication(missing, claimed=False, exact=sure, released=claim in released)
-            return replace(found, grade=missing if found.grade is Grade.UNKNOWN else found.grade, exact=sure)
+            grade = missing if found.grade is Grade.UNKNOWN else found.grade
+            return replace(found, grade=grade, exact=sure, watched=True)
 
         details = [describe(place, claim) for place, claim in enumerate(claims)]
         lost = {claims[place] for place, one in enumerate(details) if one.grade is Grade.LOST and one.claimed}

@@ -67,7 +67,7 @@ class LastCount(Component):
         return False
 
     async def lacks_claims(self) -> bool:
-        """Whether a revoked computer's catalog may need claims that neither this node nor a member knows."""
+        """Whether a revoked computer's catalog may need claims that this node does not count."""
         count = (await self.recall()).count
         if await self.has_returned_pages(count):
             return bool(self._members.revoked_devices())
