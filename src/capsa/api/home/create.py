@@ -60,7 +60,10 @@ _NAMED_MAX: Final = 10
 _COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
 _FALLEN_BACK: Final = "The newest catalog from {} is not available, so the last complete catalog is used."
-_UNREADABLE: Final = "The catalog from {} is not available now; try again when more nodes are online."
+_UNREADABLE: Final = (
+    "The catalog from {} is not available now; try again when more nodes are online. "
+    "If that computer backed up to a disk or a bucket, add it with 'capsa target add'."
+)
 _BEHIND: Final = "No member that answered has the newest catalog from {}; try again when more are online."
 
 
