@@ -9,9 +9,11 @@ import pytest
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.health.verdict import ask_health
+from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.targets.tasks import remove_target
+from capsa.client.copies.replication import glance_at_summary
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.testing.world.inspection import lose_store
@@ -24,7 +26,7 @@ pytestmark = pytest.mark.gate
 SECOND = "/media/second"
 
 
-async def lose_all_but_the_drive(world, folder, *, counted=True, absent=()):
+async def lose_all_but_the_drive(world, folder, *, counted=True, absent=(), replaces=False):
     """Return the household once Ann's new computer has her drive as a target, and nothing else has her old files."""
     ann = Household(world, folder, ["ben", *absent])
     circle = ann.circle
@@ -42,7 +44,7 @@ async def lose_all_but_the_drive(world, folder, *, counted=True, absent=()):
     circle.start("ben")
     ann.add_computer("new", via="ben")
     await circle.met("new", "ben")
-    await ann.at("new", revoke, format_id(circle.members["ann"].device.node))
+    await ann.at("new", replace_computer if replaces else revoke, format_id(circle.members["ann"].device.node))
     await ann.put("new", at="new", wait=True)
     await asyncio.sleep(60)
     if counted:
@@ -162,6 +164,16 @@ def test_updates_succeed_again_once_the_files_of_a_lost_drive_are_removed(tmp_pa
         await ann.remove("old", "new")
         await ann.update("new")
         await ann.check(second)
+
+    simulate(main, 0)
+
+
+def test_no_loss_stays_on_record_once_a_replacement_has_updated_the_drive(tmp_path):
+    async def main(world):
+        ann = await lose_all_but_the_drive(world, tmp_path, replaces=True)
+        await ann.update("new")
+        assert not (await ann.at("new", lambda home: glance_at_summary(home.link))).suspects_loss
+        assert await is_current(ann, "usb")
 
     simulate(main, 0)
 

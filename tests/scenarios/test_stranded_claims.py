@@ -60,14 +60,15 @@ def test_an_update_fails_while_the_catalog_needs_the_claim(tmp_path):
     simulate(main, 0)
 
 
-def test_updates_succeed_if_nothing_needs_it_also_with_locked_keys_and_a_sleeping_friend(tmp_path):
+@pytest.mark.parametrize("check", [False, True])
+def test_updates_succeed_if_nothing_needs_it_also_with_locked_keys_and_a_sleeping_friend(tmp_path, check):
     async def main(world):
         ann, second = await strand(world, tmp_path)
         await ann.update("new")
         await ann.put("later", at="new", wait=True)
         await ann.circle.cut_power("ben")
         await ann.restart("new")
-        await ann.update("new", locked=True, check=True)
+        await ann.update("new", locked=True, check=check)
         assert {"new", "later"} <= set((await ann.recovered(second)).files)
 
     simulate(main, 0)
