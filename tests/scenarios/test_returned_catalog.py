@@ -230,3 +230,29 @@ def test_inherited_files_that_another_computer_has_compacted_are_not_taken_for_u
         await ann.update("new", locked=True)
 
     simulate(main, 0)
+
+
+@pytest.mark.parametrize(("has_later_backup", "locked"), [(False, False), (True, False), (True, True)])
+def test_a_drive_gets_what_the_next_drive_of_the_same_command_has_brought(tmp_path, has_later_backup, locked):
+    async def main(world):
+        if has_later_backup:
+            ann = Household(world, tmp_path)
+            await ann.circle.gather()
+            await ann.add(second := SimDrive(), SECOND)
+            await ann.add(ann.usb)
+            for name, drive in (("old", second), ("later", ann.usb)):
+                await ann.put(name)
+                await ann.update()
+                ann.places.pull(drive)
+            await ann.circle.cut_power("ann")
+            await ann.recover("new", second)
+            await asyncio.sleep(1)
+            await ann.at("new", replace_computer, "ann")
+            await ann.add(ann.usb, at="new")
+        else:
+            ann = await lose_all_but_the_drive(world, tmp_path, replaces=True)
+            second = await add_second_drive(ann)
+        await ann.update("new", names=["second", "usb"], locked=locked)
+        await ann.check(second)
+
+    simulate(main, 0)

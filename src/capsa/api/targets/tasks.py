@@ -160,8 +160,15 @@ async def update_targets(
         await _update(connection, line, task, may_delete, progress, drop_removed=drop_removed)
         for line in chosen.values()
     ]
-    if has_inherited:  # a target may have brought what that count missed, and a status with locked keys cannot count
-        await count_inherited(connection)
+    if not has_inherited and len(chosen) < 2:
+        return updates
+    # A target may have brought files that this computer did not know. That count and the earlier targets lack them.
+    await count_inherited(connection)
+    behind = {line.id for line in await ask_targets(connection) if not (line.is_current or line.failure)}
+    for place, first in enumerate(updates):
+        if first.id in behind and first.state != "absent":
+            again = await _update(connection, chosen[first.id], Task.UPDATE, None, progress, drop_removed=False)
+            updates[place] = again.after([first])
     return updates
 
 

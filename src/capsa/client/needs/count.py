@@ -162,9 +162,8 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
 
     async for graded in grading.grade(readable()):
         for need in await inherited.find_unclaimed(graded) if len(to_renew) < LIST_MAX else ():
-            to_renew[need.claim] = NeededClaim(
-                need.claim, max(1, need.version.blocks if need.view and need.version else 1)
-            )
+            blocks = need.version.blocks if need.view and need.version else 1
+            to_renew[need.claim] = NeededClaim(need.claim, max(1, blocks))
         unclaimed = [need.version for need, _ in graded if need.claim == UNCLAIMED and need.version]
         views = await contents.look_up_all(version.key for version in unclaimed)
         listed = {version.cap for view in views.values() for version in view.readable}
