@@ -9,6 +9,7 @@ import pytest
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.health.verdict import ask_health
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.listing import list_snapshots
@@ -26,8 +27,8 @@ pytestmark = pytest.mark.gate
 SECOND = "/media/second"
 
 
-async def lose_all_but_the_drive(world, folder, *, counted=True, absent=(), replaces=False):
-    """Return the household once Ann's new computer has her drive as a target, and nothing else has her old files."""
+async def lose_the_catalog(world, folder, *, absent=(), replaces=False):
+    """Return the household once Ann has a new computer, and only a drive in her drawer has her old files."""
     ann = Household(world, folder, ["ben", *absent])
     circle = ann.circle
     await circle.gather()
@@ -47,7 +48,14 @@ async def lose_all_but_the_drive(world, folder, *, counted=True, absent=(), repl
     await ann.at("new", replace_computer if replaces else revoke, format_id(circle.members["ann"].device.node))
     await ann.put("new", at="new", wait=True)
     await asyncio.sleep(60)
+    return ann
+
+
+async def lose_all_but_the_drive(world, folder, *, counted=True, **options):
+    """Return the household once Ann's new computer has her drive as a target, and nothing else has her old files."""
+    ann = await lose_the_catalog(world, folder, **options)
     if counted:
+        await ann.at("new", acknowledge_lost_catalogs)
         assert (await ann.at("new", ask_health)).safety is Safety.SAFE
     await ann.add(ann.usb, at="new")
     return ann

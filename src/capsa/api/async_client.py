@@ -30,6 +30,7 @@ from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
 from capsa.api.files.shares import share
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
@@ -477,6 +478,10 @@ class AsyncClient(OpenHome):
         Returns how many deleted or changed files in other folders are still reported.
         """
         return await confirm_changes(await self._unlocked(), folder)
+
+    async def acknowledge_lost_catalogs(self) -> list[str]:
+        """Accept that the catalogs of revoked computers are lost, and return the names of these computers."""
+        return await acknowledge_lost_catalogs(await self._unlocked())
 
     async def meant(self, folder: str = "") -> int:
         """Call `acknowledge`, which had this name in earlier releases."""

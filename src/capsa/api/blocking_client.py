@@ -157,6 +157,7 @@ class Client:
     restore_removed = _each_of(AsyncClient.restore_removed)
     restore_at = _each_of(AsyncClient.restore_at)
     acknowledge = _waits_for(AsyncClient.acknowledge)
+    acknowledge_lost_catalogs = _waits_for(AsyncClient.acknowledge_lost_catalogs)
     meant = _waits_for(AsyncClient.meant)
 
     albums = _waits_for(AsyncClient.albums)

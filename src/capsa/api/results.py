@@ -221,6 +221,8 @@ class Verification(Struct, frozen=True):
     """The names of the targets that are absent, or could not be checked and updated."""
     needs_target: bool = False
     """Whether the network has no other node, and no target has everything. `missing` does not count that."""
+    lost_catalogs: tuple[str, ...] = ()
+    """The revoked computers whose files may be missing unnoticed, because their catalogs are lost; by name."""
 
 
 class NamedNode(Struct, frozen=True):

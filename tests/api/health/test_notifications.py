@@ -23,7 +23,7 @@ from capsa.node.targets import keeper
 from tests.api.household import household
 from tests.node.network import until
 
-ALL_KNOWN = "all known files (an offline member may have more from your revoked computers)"
+ALL_KNOWN = "all known files (another disk or an offline member may have more from your revoked computers)"
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from capsa.api.copies.verification import CopyReport, Observers, verify_copies
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.publications.folders import renew_publications
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
@@ -50,7 +51,10 @@ async def verify_and_count(
     targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
     repair = bool(targets and await ask_sole_targets(connection))
     report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
-    if report.missing or report.damaged_snapshots or (await glance_at_summary(connection.link)).suspects_loss:
+    if not as_key(key):
+        report.lost_catalogs = await find_lost_catalogs(connection)
+    has_found_fault = report.missing or report.damaged_snapshots or report.lost_catalogs
+    if has_found_fault or (await glance_at_summary(connection.link)).suspects_loss:
         await count_needed(connection)
     return await _add_targets(connection, report, targets)
 
@@ -103,6 +107,7 @@ async def repair_copies(
     report.renewed, report.released, report.unexplained = renewed, swept.released, swept.unexplained
     if targets:  # renewed claims have changed the catalog
         targets = [one.after(targets) for one in await update_targets(connection)]
+    report.lost_catalogs = await find_lost_catalogs(connection)
     await count_needed(connection)
     return await _add_targets(connection, report, targets)
 

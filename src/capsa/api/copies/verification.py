@@ -90,6 +90,7 @@ class CopyReport(Struct):
     """The names of the targets that could not be read."""
     loss_advice: str = ""
     """What to try before lost data is given up."""
+    lost_catalogs: tuple[str, ...] = ()
 
     def update(self, later: CopyReport) -> None:
         """Take what is still wrong from a verification that followed a repair."""
@@ -114,6 +115,7 @@ class CopyReport(Struct):
             self.unchecked,
             tuple(one.name for one in self.targets if one.state != "current"),
             self.needs_target,
+            self.lost_catalogs,
         )
 
 

@@ -29,10 +29,12 @@ from capsa.api.schedule.folders import USUAL_RULES, continue_backup, kept_rules,
 from capsa.api.schedule.status import is_requested, read_records, request_run
 from capsa.api.snapshots.file_warnings import describe_cloud_only
 from capsa.api.snapshots.notes import is_taken, lock_of
+from capsa.client.copies.replication import glance_at_summary
 from capsa.client.files.disk_paths import part_of
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.files.names import SEPARATOR, check_new_key
+from capsa.core.health.lost_catalogs import describe_lost_catalogs
 from capsa.core.schedule import FolderRule, describe_failures, history_of
 from capsa.core.snapshots.rules import KeepRules, describe_rules
 from capsa.errors import NotFoundError, RefusedError, UsageError
@@ -74,12 +76,16 @@ class LocalBackups(Struct, frozen=True):
     changes: str
     running: tuple[BackupProgress, ...] = ()
     """The backups that run now, also those of folders without a schedule."""
+    lost_catalogs: str = ""
+    """A sentence that names the revoked computers whose catalogs are lost, until the owner acknowledges that."""
 
 
 async def list_local_backups(connection: HomeConnection) -> LocalBackups:
     """Return this computer's backups; the keys may be locked."""
     unattended = await can_open_unattended(connection)
-    return await asyncio.to_thread(_read_backups, connection.home.root, connection.clock.now(), unattended=unattended)
+    found = await asyncio.to_thread(_read_backups, connection.home.root, connection.clock.now(), unattended=unattended)
+    lost = (await glance_at_summary(connection.link)).lost_catalogs
+    return replace(found, lost_catalogs=describe_lost_catalogs([one.computer for one in lost]))
 
 
 def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:

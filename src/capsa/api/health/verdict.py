@@ -41,6 +41,7 @@ from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check, weigh
+from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.targets import check_targets
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
 from capsa.core.text.times import moment
@@ -145,6 +146,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or summary is None else []
     if summary is None:
         summary = _guess_summary(connection, status, heads, findings)
+    findings += check_lost_catalogs([one.computer for one in summary.lost_catalogs])
     with suppress(HomeError, LockedError):
         keys = await look_at_keys(connection)
     pause = await ask_pause(connection)

@@ -31,6 +31,7 @@ from capsa.client.link import HomeLink
 from capsa.client.needs.count import count_files
 from capsa.client.needs.missing import Missing, find_missing
 from capsa.core.control.commands import Greet, Greeted
+from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore, check_new_passphrase
@@ -371,7 +372,7 @@ def _warnings(recovered: Recovered, roster: Roster, *, has_source: bool) -> tupl
         (recovered.behind, _BEHIND),
     ):
         warnings += [sentence.format(roster.device_name(device) or format_id(device)) for device in devices]
-    return tuple(warnings)
+    return (*warnings, *warn_of_lost_catalogs(recovered.lost_catalogs))
 
 
 def _few_answers(answered: int, others: int) -> str:

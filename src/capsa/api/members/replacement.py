@@ -15,10 +15,12 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.members.alert_urls import restore_alert_urls
 from capsa.api.members.inheritance import shed_large_backups
 from capsa.api.members.loss import try_to_foresee
+from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, is_called
 from capsa.client.members import publish
 from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
@@ -51,7 +53,7 @@ class Replacement(Struct, frozen=True):
     name: str
     revocation: Revocation
     notes: tuple[str, ...] = ()
-    """Sentences for the owner: about alert URLs, and about members whom the revocation may have locked out."""
+    """Sentences for the owner: about alert URLs, lost catalogs, and members whom the revocation may have locked out."""
 
 
 async def list_replaceable(connection: HomeConnection) -> list[Computer]:
@@ -107,6 +109,9 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
     notes = await restore_alert_urls(connection, old)
     if not heard.others:
         notes += (_NO_MEMBER_KNOWN,)
+    if revocation.changed:  # otherwise the recovery has warned already
+        with suppress(CapsaError):
+            notes += warn_of_lost_catalogs(await find_lost_catalogs(connection))
     loss = await try_to_foresee(connection, {old}) if revocation.changed else None  # last, since it may take long
     return Replacement(devices[old].node, devices[old].name, replace(revocation, loss=loss), notes)
 

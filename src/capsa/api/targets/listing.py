@@ -56,7 +56,7 @@ class Target(Struct, frozen=True):
     lacks: tuple[str, ...] | None = None
     """The short ids of this computer's snapshots that it does not have; None while the keys are locked."""
     may_lack_inherited: bool = False
-    """Whether an offline member may have further files of revoked computers, which `current` does not count."""
+    """Whether revoked computers may have stored files that are unknown here, which `current` does not count."""
 
     @classmethod
     def of_other(cls, other: OtherTarget) -> Target:

@@ -70,7 +70,7 @@ class TargetUpdate(Struct, frozen=True):
     elsewhere: int = 0
     """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
     may_lack_inherited: bool = False
-    """Whether a member who has been offline since a revocation may have further files of the revoked computer."""
+    """Whether revoked computers may have stored files that are unknown here."""
 
     def after(self, earlier: Sequence[TargetUpdate]) -> TargetUpdate:
         """Return this outcome, with the work of the `earlier` updates of the same target added."""

@@ -25,6 +25,7 @@ from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevice
 from capsa.core.control.commands import Heads, HeadsReply
+from capsa.core.copies.grades import LostCatalog
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
@@ -117,6 +118,8 @@ class CurrentContents(Contents):
         """The devices, revoked or not, of which something is hidden that a node which is off may have."""
         self.missing_pages: dict[BlockId, None] = {}
         """The pages that were sought in vain, in that order."""
+        self.lost_catalogs: list[LostCatalog] = []
+        """The `partial` catalogs of revoked devices whose missing pages no member has."""
 
     @property
     def all_heads(self) -> list[Head]:
@@ -217,10 +220,13 @@ class CurrentContents(Contents):
         self.partial[head.device] = whole
         complete_missing = head.complete is not None and not whole
         lost = reply.given_up or all(missing.values())
+        gap = Gap(head.device, reply.name, reply.revoked)
         if not lost:
             self.awaited.add(head.device)
+        elif reply.revoked:
+            self.lost_catalogs.append(LostCatalog(head.digest, gap.called))
         if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):
-            self._note(Gap(head.device, reply.name, reply.revoked))
+            self._note(gap)
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
         """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""

@@ -38,6 +38,8 @@ class Recovered(Struct, frozen=True):
     fallen_back: tuple[NodeId, ...]
     unreadable: tuple[NodeId, ...]
     behind: tuple[NodeId, ...]
+    lost_catalogs: tuple[str, ...] = ()
+    """The names of the revoked computers whose newest catalogs no member has in full."""
 
 
 async def recover(link: HomeLink, owner: Owner) -> Recovered:
@@ -67,6 +69,7 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
         behind=tuple(NodeId(line.device) for line in heard.behind),
+        lost_catalogs=tuple(one.computer for one in contents.lost_catalogs),
     )
 
 

@@ -55,7 +55,7 @@ async def find_missing(link: HomeLink, contents: CurrentContents) -> Missing:
                         last_key, missing.files = version.key, missing.files + 1
                         missing.paths += [full_key(version)] * (missing.files <= _NAMED_MAX)
         missing.snapshots = [one.id for one in needed.select(damaged | needed.pages.unreadable)]
-        missing.is_catalog_whole = not contents.gaps
+        missing.is_catalog_whole = not (contents.gaps or contents.lost_catalogs)
     return missing
 
 

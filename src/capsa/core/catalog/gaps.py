@@ -36,10 +36,11 @@ class Gap(Struct, frozen=True):
 
 
 def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
-    """Whether missing pages of a device make a `Gap`, or are skipped without a word.
+    """Whether missing pages of a device make a `Gap`, or are skipped by readers.
 
     Those of a revoked device are skipped, unless a head that had all its copies lacks pages, too, and they are not
-    known to be `lost`: then its holders are merely off, and an empty listing would be a lie.
+    known to be `lost`: then its holders are merely off, and an empty listing would be a lie. The health status
+    reports the lost ones (`capsa.core.health.lost_catalogs`).
     """
     return not revoked or (complete_missing and not lost)
 

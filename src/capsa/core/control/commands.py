@@ -597,6 +597,7 @@ _REPLIES: Replies = {
     grades.SummarizeGrades: grades.GradeSummary,
     grades.GradeClaims: grades.Grades,
     grades.KeepCount: Done,
+    grades.AcknowledgeCatalogs: Done,
     catalog.HearTarget: catalog.HeardElsewhere,
     catalog.FetchFromTarget: Got,
     catalog.EndDrill: Done,

@@ -65,7 +65,7 @@ class TargetLine(Struct, frozen=True, array_like=True):
     lacks: SnapshotIds = ()
     """The earlier snapshots that it lacks all the same, because their content is only on other targets."""
     may_lack_inherited: bool = False
-    """Whether a member who has not answered since a revocation may have further files of the revoked computer."""
+    """Whether a member has not answered since a revocation, or a lost catalog is not acknowledged."""
     has_read_error: bool = False
     """Whether reading a block from it has failed since its last update."""
 

@@ -6,7 +6,7 @@ node knows. So a command with keys makes a `FileCount`, and the node remembers i
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from enum import IntEnum
 from typing import Annotated, Final
 
@@ -16,7 +16,7 @@ from capsa.core.copies.holder_status import ClaimRange, HolderStatus, count_copi
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
 from capsa.core.members.named_nodes import NamedNodes
-from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Id, Message, Root, Text
+from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Id, Ids, Message, Root, Text
 
 
 class Grade(IntEnum):
@@ -143,6 +143,20 @@ class NeededClaim(Struct, frozen=True, array_like=True):
     blocks: Count
 
 
+class LostCatalog(Struct, frozen=True, array_like=True):
+    """The newest catalog of a revoked computer, of which no member has all pages."""
+
+    head: Id
+    """The digest of its head."""
+    computer: Text
+    """The name of the computer, or the beginning of its id."""
+
+
+def unacknowledged(lost: Iterable[LostCatalog], acknowledged: Container[bytes]) -> tuple[LostCatalog, ...]:
+    """Return the first of the lost catalogs whose heads are not among the `acknowledged` ones."""
+    return tuple(one for one in lost if one.head not in acknowledged)[:LIST_MAX]
+
+
 class FileCount(Struct, frozen=True, array_like=True):
     """How many current `files` had each grade, `at` a Unix time.
 
@@ -161,6 +175,8 @@ class FileCount(Struct, frozen=True, array_like=True):
     damaged: Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)] = ()
     lost_pages: Annotated[tuple[Id, ...], Meta(max_length=LIST_MAX)] = ()
     unclaimed: Annotated[tuple[NeededClaim, ...], Meta(max_length=LIST_MAX)] = ()
+    lost_catalogs: Annotated[tuple[LostCatalog, ...], Meta(max_length=LIST_MAX)] = ()
+    """The catalogs that the count had to skip, wholly or in part, whether or not the owner has acknowledged that."""
 
     @property
     def worst(self) -> Grade:
@@ -205,6 +221,13 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """Damaged blocks in this node's store that only claims of its owner keep."""
     unanswered: NamedNodes = ()
     """The members that have not told which blocks of the owner's other computers they have."""
+    acknowledged: Ids = ()
+    """The heads of the lost catalogs that the owner has acknowledged on this computer."""
+
+    @property
+    def lost_catalogs(self) -> tuple[LostCatalog, ...]:
+        """Return the lost catalogs of the last count that the owner has not acknowledged."""
+        return unacknowledged(self.count.lost_catalogs, self.acknowledged) if self.count else ()
 
     @property
     def current(self) -> FileCount | None:
@@ -268,6 +291,13 @@ class KeepCount(Message, frozen=True, array_like=True):
     milliseconds: Count
 
 
+class AcknowledgeCatalogs(Message, frozen=True, array_like=True):
+    """Remember durably that the owner accepts the loss of the catalogs with these `heads`. The reply is `Done`."""
+
+    code = 255
+    heads: Ids
+
+
 class KeptCount(Struct, frozen=True, array_like=True):
     """What `state.db` keeps: the last count, and the digests of `checked` heads (`GradeSummary.unchecked`)."""
 
@@ -275,3 +305,5 @@ class KeptCount(Struct, frozen=True, array_like=True):
     checked: tuple[Id, ...] = ()
     discoveries: Count = 0
     """How many counts met `unclaimed` data or returned pages. Each such count makes all targets outdated."""
+    acknowledged: Ids = ()
+    """As in `GradeSummary`."""

@@ -70,7 +70,7 @@ def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
 def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool) -> str:
     """Say what an up-to-date target has. Every message takes these words from here, so that none promises more."""
     if may_lack_inherited:
-        files = "all known files (an offline member may have more from your revoked computers)"
+        files = "all known files (another disk or an offline member may have more from your revoked computers)"
     else:
         files = "your files" if lacks_snapshots else "everything"
     return f"{files}, but not all earlier snapshots" if lacks_snapshots else files

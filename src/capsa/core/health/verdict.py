@@ -17,6 +17,7 @@ from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_node
 from capsa.core.health.files import FileFacts, Safety, judge_files
+from capsa.core.health.lost_catalogs import LOST_CATALOG
 
 _TOLD_MAX: Final = 3
 """Findings in the sentence."""
@@ -28,6 +29,7 @@ _PROBLEMS: Final = {
     "blocks": Problem.DAMAGE,
     "kept": Problem.DAMAGE,
     "catalog": Problem.DAMAGE,
+    LOST_CATALOG: Problem.DAMAGE,
     "backup": Problem.BACKUP,
     "target": Problem.BACKUP,
     "drill": Problem.DRILL,
@@ -86,7 +88,7 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     reminders = words if facts.can_recover is None or files.safety is Safety.EMPTY else ()
     findings += () if reminders else words
     wrong = [finding for finding in findings if finding.level is not Level.OK]
-    # A lost catalog comes first: no other advice can be followed until it is recovered.
+    # Damage to this computer's catalog comes first: no other advice can be followed until it is recovered.
     told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_TOLD_MAX]
     safety = _SAFETIES[told[0].level] if told and files.safety is not Safety.LOST else files.safety
     sentence = " ".join(finding.message for finding in (told if copies in told else (*told, copies)))

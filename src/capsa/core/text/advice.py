@@ -29,6 +29,8 @@ _ON_THE_PAGE: Final = {
     r"Run 'capsa up' here while a member's node runs\.": "Leave this computer on, and see First steps.",
     r"Invite a person who will keep copies for you\.": "Invite a person to keep copies, or add a disk under Backups.",
     r"in its place, run 'capsa target add FOLDER'": "in its place, add it under Backups",
+    r"add it with 'capsa target add'": "add it under Backups",
+    r"with 'capsa acknowledge --lost-catalogs'": "there",
     r"Add a target on another disk,": "Add another disk under Backups,",
     r"Run 'capsa target sync' while a target is plugged in\.": "Plug in your disk, or choose Update now under Backups.",
     r"Run 'capsa target sync' for advice\.": "Choose Update now under Backups for advice.",

@@ -62,7 +62,12 @@ class GradeHandlers(Component):
         self._rest_until = 0.0
         self._uncopied: tuple[object, bool] = None, False
         """The heads at which the claims were searched for some that want no copies, and the result."""
-        self.handlers: Handlers = {g.SummarizeGrades: self._tell, g.GradeClaims: self._grade, g.KeepCount: self._keep}
+        self.handlers: Handlers = {
+            g.SummarizeGrades: self._tell,
+            g.GradeClaims: self._grade,
+            g.KeepCount: self._keep,
+            g.AcknowledgeCatalogs: self._acknowledge,
+        }
 
     async def _tell(self, session: Session, message: g.SummarizeGrades, payload: memoryview) -> Answer:
         if message.at_once:
@@ -118,6 +123,7 @@ class GradeHandlers(Component):
             has_only_copy=any(fault.grade is Grade.UNCOPIED and fault.copies for fault in faults),
             damaged_own=await self._damage.count_own_blocks(),
             unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
+            acknowledged=kept.acknowledged,
         )
 
     async def _is_whole(self) -> bool:
@@ -204,6 +210,10 @@ class GradeHandlers(Component):
             self._passing = count if g.is_passing(count, before, summary) else None
             if self._passing is None:
                 await self._last_count.remember(checked=set(others.values()), count=count)
+        return Done(), ()
+
+    async def _acknowledge(self, session: Session, message: g.AcknowledgeCatalogs, payload: memoryview) -> Answer:
+        await self._last_count.acknowledge(message.heads)
         return Done(), ()
 
 

@@ -7,12 +7,15 @@ from the claims, so only a count can tell whether it has everything.
 
 from __future__ import annotations
 
-from collections.abc import Set
+import asyncio
+from collections.abc import Iterable, Set
 from contextlib import suppress
 from typing import Final
 
+from msgspec.structs import replace
+
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.grades import FileCount, Grade, KeptCount
+from capsa.core.copies.grades import FileCount, Grade, KeptCount, unacknowledged
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import DiskError, NoSpaceError
@@ -35,6 +38,7 @@ class LastCount(Component):
         self._search = search
         self._kept = KeptCount()
         self._recalled = False
+        self._writing = asyncio.Lock()
 
     async def recall(self) -> KeptCount:
         if not self._recalled:
@@ -45,12 +49,27 @@ class LastCount(Component):
     async def remember(self, *, checked: set[bytes], count: FileCount | None = None) -> None:
         """Add to the heads that are checked, and keep a new count; on a disk that takes nothing, until a restart."""
         is_discovery = count is not None and await self._is_discovery(count)
-        before = await self.recall()
-        checked = checked.union(before.checked).intersection(self._census.other_heads().values())
-        self._kept = KeptCount(count or before.count, tuple(sorted(checked)), before.discoveries + is_discovery)
-        if self._kept != before:
-            with suppress(DiskError, NoSpaceError):
-                await self._save_value(_KEPT, self._kept)
+        async with self._writing:
+            before = await self.recall()
+            checked = checked.union(before.checked).intersection(self._census.other_heads().values())
+            discoveries = before.discoveries + is_discovery
+            self._kept = KeptCount(count or before.count, tuple(sorted(checked)), discoveries, before.acknowledged)
+            if self._kept != before:
+                with suppress(DiskError, NoSpaceError):
+                    await self._save_value(_KEPT, self._kept)
+
+    async def acknowledge(self, heads: Iterable[bytes]) -> None:
+        """Remember that the owner accepts the loss of these catalogs. Raises if the disk does not take that."""
+        async with self._writing:
+            before = await self.recall()
+            after = replace(before, acknowledged=tuple(dict.fromkeys((*before.acknowledged, *heads)))[-LIST_MAX:])
+            await self._save_value(_KEPT, after)
+            self._kept = after
+
+    async def has_lost_catalogs(self) -> bool:
+        """Whether the last count skipped a catalog whose loss the owner has not acknowledged."""
+        kept = await self.recall()
+        return bool(kept.count and unacknowledged(kept.count.lost_catalogs, kept.acknowledged))
 
     async def _is_discovery(self, count: FileCount) -> bool:
         """Whether a new count has met files that earlier updates of targets may have missed."""

@@ -325,3 +325,30 @@ def test_files_that_only_the_disk_of_a_replaced_computer_had_get_their_copies(an
         assert "Your 2 files are safe at Ben's" in ann("status").last["files"]["sentence"]
     finally:
         stop_all([awake])
+
+
+@pytest.mark.full
+def test_commands_name_a_lost_catalog_until_it_is_acknowledged(ann, ben):
+    warning = "Files from your revoked computer Ann may be missing"
+    ann.backup()
+    stop_all([ben])
+    shutil.rmtree(ann.home)
+    shutil.rmtree(ann.folder / "ben" / "store")
+    node = start(ann.folder / "ben")
+    try:
+        (card := ann.folder / "card").write_text(run_well(ann.folder / "ben", "card").last["card"])
+        words = "--phrase-file", ann.folder / "words", "--no-passphrase"
+        assert warning in str(run(ann.home, *map(str, ("recover", card, *words, "--name", "new", "--replaces", "Ann"))))
+        ann("put", ann.docs / "note")
+        assert ann("target", "add", ann.usb).last["update"]["may_lack_inherited"]
+        assert warning in str(ann("status").last["reasons"])
+        assert ann("verify", code=5).last["lost_catalogs"] == ["Ann"]
+        ann("verify", "note")
+        ann("acknowledge", "docs", "--lost-catalogs", code=2)
+        assert ann("acknowledge", "--lost-catalogs").last == {"lost_catalogs": ["Ann"]}
+        assert "lost_catalogs" not in ann("verify").last
+        assert warning not in str(ann("status").last["reasons"])
+        assert "has everything" in ann("target", "list").last["sentence"]
+        ann.recover(ann.usb, code=5)
+    finally:
+        stop_all([node])

@@ -1,4 +1,4 @@
-"""`acknowledge`: confirm that a mass change was intended, which clears its alert."""
+"""`acknowledge`: confirm that a mass change was intended, or accept a lost catalog, which clears its alert."""
 
 from __future__ import annotations
 
@@ -6,10 +6,12 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.core.text.quantities import count_of
+from capsa.core.text.quantities import count_of, join
+from capsa.errors import UsageError
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
@@ -25,21 +27,45 @@ EXPLANATION: Final = (
     "The command also clears the warning about files that a backup could not read, or that changed while they were "
     "read.\n\n"
     "The last backup of a replaced computer may arrive after you have restored an earlier one. Give its FOLDER to "
-    "confirm that you have restored all that you need from that late backup."
+    "confirm that you have restored all that you need from that late backup.\n\n"
+    "If the last catalog of a revoked computer cannot be found, 'capsa status' warns that files may be missing. "
+    "--lost-catalogs ends that warning, and acknowledges nothing else. It deletes nothing: if a disk with the catalog "
+    "turns up later, you can still add it."
 )
 EXAMPLES: Final = (
     ("capsa acknowledge", "acknowledge all removals and changes so far"),
     ("capsa acknowledge photos", "acknowledge only the changes in one folder"),
+    ("capsa acknowledge --lost-catalogs", "accept the loss of a catalog"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("prefix", nargs="?", default="", metavar="FOLDER", help="a stored folder (default: everything)")
+    parser.add_argument("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Accept the removals and changes so far."""
+    """Accept the lost catalogs, or the removals and changes so far."""
+    if options.lost_catalogs:
+        await _accept_lost_catalogs(options, screen)
+    else:
+        await _accept_changes(options, screen)
+
+
+async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
+    if options.prefix:
+        raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without a name.")
+    async with at_home(options, keys=True, members=True) as connection:
+        computers = await acknowledge_lost_catalogs(connection)
+    screen.document({"lost_catalogs": computers})
+    if computers:
+        screen.say(f"This computer no longer warns that files from {one_line(join(computers))} may be missing.")
+    else:
+        screen.say("There is no lost catalog to acknowledge.")
+
+
+async def _accept_changes(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True, members=True) as connection:
         left = await confirm_changes(connection, options.prefix)
         pinned = [one for one in await list_snapshots(connection) if one.pinned]

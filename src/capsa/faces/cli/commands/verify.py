@@ -11,6 +11,7 @@ from capsa.api.copies.reconciliation import repair_copies, verify_and_count
 from capsa.api.copies.verification import CopyReport, VerifiedVersion
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import Copies
+from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
@@ -97,7 +98,7 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     """Print the sums; return the exit code that they mean."""
     sums = {name: count for name, count in asdict(report.verification).items() if name != "lacking"}
     sums["damaged_snapshots"] = [one.id[:ID_SHOWN] for one in report.damaged_snapshots]
-    screen.document(without_empty(sums, "unchecked", "unchecked_targets", "needs_target"))
+    screen.document(without_empty(sums, "unchecked", "unchecked_targets", "needs_target", "lost_catalogs"))
     for one in report.damaged_snapshots:
         folder = "" if one.unreadable else f" of {one_line(one.prefix or 'everything')}"
         screen.say(f"Snapshot {one.id[:ID_SHOWN]}{folder} ({show_moment(one.created.timestamp())}) is damaged.")
@@ -109,6 +110,7 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         (report.lost, "lost"),
         (report.unchecked, "could not be checked"),
         (len(report.damaged_snapshots), "damaged snapshot" + "s" * (len(report.damaged_snapshots) > 1)),
+        (len(report.lost_catalogs), "lost catalog" + "s" * (len(report.lost_catalogs) > 1)),
     ]
     fine = "no target has all of them" if report.needs_target else "all copies exist"
     screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or fine))
@@ -135,7 +137,9 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
             "A backup repairs snapshots with the files that are still on the disk. If one stays damaged, its other "
             "files can still be restored; 'capsa forget ID' removes it."
         )
-    if report.lost or report.damaged_snapshots:
+    for warning in warn_of_lost_catalogs(report.lost_catalogs):
+        screen.note(one_line(warning))
+    if report.lost or report.damaged_snapshots or report.lost_catalogs:
         return Exit.INTEGRITY
     return Exit.FEWER_COPIES if report.left or report.needs_target else Exit.DONE
 

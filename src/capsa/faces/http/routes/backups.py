@@ -93,6 +93,12 @@ async def confirm_changes(call: Call) -> None:
     await call.client.acknowledge()
 
 
+@routes.add("POST", f"{_BACKUPS}/acknowledge-lost-catalogs", local=True)
+async def acknowledge_lost_catalogs(call: Call) -> None:
+    """Accept that the catalogs of revoked computers are lost."""
+    await call.client.acknowledge_lost_catalogs()
+
+
 @routes.add("POST", f"{_BACKUPS}/restore", status=202, local=True)
 async def restore_to_disk(call: Call, body: Restoring) -> RestoreJob:
     """Restore a file or a folder to this computer."""

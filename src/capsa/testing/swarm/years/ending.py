@@ -17,11 +17,13 @@ from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
 from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
+from capsa.core.catalog.heads import newest
 from capsa.core.health.diagnosis.findings import Level
 from capsa.core.health.files import SECOND_COPY, Safety
 from capsa.core.ids import format_id
@@ -146,6 +148,8 @@ class Ending:
         for home, report in reports.items():
             if not isinstance(report, CopyReport):
                 violated(Invariant.BACKUP_HEALS, f"{home} cannot repair: {report!r}")
+            if report.lost_catalogs:
+                await self._accept_lost_catalogs(home)
             if (report.lost and report.lacking) or report.damaged_snapshots:
                 cast.reached.note(Seen.LOSS_NAMED)
             else:
@@ -197,6 +201,19 @@ class Ending:
             await stop_using_target(connection, named[1], unlocked)
 
         await self._cast.command(Command(home), forget)
+
+    async def _accept_lost_catalogs(self, home: str) -> None:
+        """Check that a catalog is lost, as a repair has said, and that the status agrees; then acknowledge that."""
+        cast = self._cast
+        look, heads = cast.look(cast.members), newest(cast.knowledge(home).heads).values()
+        if all(map(look.has_catalog, heads)):
+            violated(Invariant.LOSS_TOLD, f"{home} reports a lost catalog, but the members have all catalogs")
+        for locked in (False, True):
+            health = await self._verdicts.ask(home, locked=locked)
+            if health is not None and health.safety in (Safety.SAFE, Safety.EMPTY):
+                violated(Invariant.LOSS_TOLD, f"a catalog is lost, and {home} says {health!r}")
+        cast.tell(f"{home} accepts the loss of a catalog")
+        await cast.command(Command(home), acknowledge_lost_catalogs)
 
     async def _fetch_late_backup_if_advised(self, home: str, advice: str) -> None:
         """Restore a lost computer's backup that has turned up after an earlier one was restored, and acknowledge it."""

@@ -1,0 +1,39 @@
+"""Report the catalogs of revoked computers that readers skip, because no member has all their pages.
+
+The files that only such a catalog lists are in no count, so nothing else shows that they are missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.text.quantities import join
+
+LOST_CATALOG: Final = "lost catalog"
+"""The name of the finding."""
+_REMEDY: Final = (
+    "If a disk or a bucket has those backups, add it with 'capsa target add'. "
+    "Otherwise accept the loss with 'capsa acknowledge --lost-catalogs'."
+)
+
+
+def describe_lost_catalogs(computers: Sequence[str]) -> str:
+    """Return a sentence that names the computers; nothing if there are none."""
+    if not computers:
+        return ""
+    noun, catalog = ("computers", "their last catalogs") if computers[1:] else ("computer", "its last catalog")
+    return f"Files from your revoked {noun} {join(computers)} may be missing: {catalog} cannot be found in full."
+
+
+def check_lost_catalogs(computers: Sequence[str]) -> list[Finding]:
+    """Return a finding if there are computers whose lost catalog the owner has not acknowledged."""
+    if not computers:
+        return []
+    return [Finding(LOST_CATALOG, Level.WARNING, describe_lost_catalogs(computers), _REMEDY)]
+
+
+def warn_of_lost_catalogs(computers: Sequence[str]) -> tuple[str, ...]:
+    """Return the finding with its remedy as a note for the result of a command, if there is one."""
+    return tuple(f"{one.message} {one.remedy}" for one in check_lost_catalogs(computers))

@@ -1,0 +1,154 @@
+"""A revoked computer's lost catalog is reported until it is found, or until the owner accepts the loss."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+
+import pytest
+
+from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.copies.reconciliation import repair_copies, verify_and_count
+from capsa.api.health.verdict import ask_health, assess
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
+from capsa.api.members.replacement import replace_computer
+from capsa.core.health.alarms import Problem
+from capsa.core.health.files import Safety
+from capsa.core.ids import format_id
+from capsa.errors import NoSpaceError
+from capsa.testing.world.inspection import lose_store
+from capsa.testing.world.places import SimDrive
+from capsa.testing.world.world import simulate
+from tests.scenarios.household import Household
+from tests.scenarios.test_returned_catalog import SECOND, lose_the_catalog
+
+pytestmark = pytest.mark.gate
+
+WARNING = "Files from your revoked computer ann may be missing"
+
+
+async def health_of(ann, at="new", *, locked=False):
+    return await ann.at(at, lambda home: ask_health(dataclasses.replace(home, opened=None) if locked else home))
+
+
+async def replace(ann, old, by):
+    return await ann.at(by, replace_computer, format_id(ann.circle.members[old].device.node))
+
+
+async def restart(ann):
+    await ann.restart("new")
+    await ann.circle.met("new", "ben")
+    await asyncio.sleep(60)
+
+
+@pytest.mark.parametrize("replaces", [True, pytest.param(False, marks=pytest.mark.full)])
+def test_nothing_reports_success_until_the_loss_is_acknowledged(tmp_path, replaces):
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path, replaces=replaces)
+        await ann.add(SimDrive(), SECOND, at="new")
+        assert (await ann.update("new")).may_lack_inherited
+        assert (await ann.at("new", verify_and_count)).lost_catalogs == ("ann",)
+        assert (await ann.at("new", repair_copies)).lost_catalogs == ("ann",)
+        assert WARNING in (await ann.at("new", assess)).verdict.problems[Problem.DAMAGE]
+        await ann.at("new", confirm_changes)
+        await restart(ann)
+        health = await health_of(ann, locked=True)
+        assert health.safety is Safety.WORKING and WARNING in health.sentence
+        assert [line.may_lack_inherited for line in await ann.lines("new")] == [True]
+
+        assert await ann.at("new", acknowledge_lost_catalogs) == ["ann"]
+        await restart(ann)
+        assert (await health_of(ann, locked=True)).safety is Safety.SAFE
+        assert not (await ann.at("new", repair_copies)).lost_catalogs
+        assert not (await ann.update("new")).may_lack_inherited
+        assert await ann.at("new", acknowledge_lost_catalogs) == []
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_the_warning_ends_by_itself_when_the_drive_is_found(tmp_path):
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path)
+        assert WARNING in (await health_of(ann)).sentence
+        await ann.add(ann.usb, at="new")
+        report = await ann.at("new", repair_copies)
+        assert not report.lost_catalogs and not any(one.may_lack_inherited for one in report.targets)
+        assert (await health_of(ann)).safety is Safety.SAFE
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_each_computer_warns_until_the_loss_is_acknowledged_there(tmp_path):
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path)
+        await ann.at("new", acknowledge_lost_catalogs)
+        ann.add_computer("laptop", via="ben")
+        await ann.circle.met("laptop", "new", "ben")
+        await asyncio.sleep(60)
+        assert WARNING in (await health_of(ann, "laptop")).sentence
+        await ann.circle.cut_power("ben")
+        assert await ann.at("laptop", acknowledge_lost_catalogs) == ["ann"]
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_an_acknowledgement_does_not_cover_a_later_loss(tmp_path):
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path)
+        await ann.at("new", acknowledge_lost_catalogs)
+        await ann.circle.cut_power("new")
+        ann.add_computer("laptop", via="ben")
+        await ann.circle.met("laptop", "ben")
+        await ann.put("later", at="laptop", wait=True)
+        for name in ("laptop", "ben"):
+            await ann.circle.cut_power(name)
+        lose_store(ann.circle.host("ben"))
+        for name in ("new", "ben"):
+            ann.circle.start(name)
+        await ann.circle.met("new", "ben")
+        await asyncio.sleep(60)
+        [note] = [one for one in (await replace(ann, "laptop", by="new")).notes if "catalog" in one]
+        assert "revoked computer " in note
+        assert len(await ann.at("new", acknowledge_lost_catalogs)) == 1
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_the_warning_stays_while_the_friend_sleeps_and_if_the_disk_refuses_the_acknowledgement(tmp_path, monkeypatch):
+    async def refuse(*_):
+        raise NoSpaceError("The disk is full.")
+
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path)
+        await ann.circle.cut_power("ben")
+        await asyncio.sleep(60)
+        monkeypatch.setattr("capsa.node.copies.last_count.LastCount._save_value", refuse)
+        with pytest.raises(NoSpaceError):
+            await ann.at("new", acknowledge_lost_catalogs)
+        assert WARNING in (await health_of(ann)).sentence
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_computers_that_replace_each_other_from_new_drives_report_no_loss(tmp_path):
+    async def main(world):
+        ann = Household(world, tmp_path)
+        await ann.circle.gather()
+        for old, new in (("ann", "second"), ("second", "third"), ("third", "fourth")):
+            await ann.put(old, at=old)
+            await ann.add(drive := SimDrive(), at=old)
+            await ann.update(old)
+            await ann.outlast_bin(old)
+            await ann.update(old)
+            await ann.circle.cut_power(old)
+            await ann.recover(new, drive)
+            await asyncio.sleep(1)
+            await replace(ann, old, by=new)
+            assert not (await ann.at(new, repair_copies)).lost_catalogs
+
+    simulate(main, 0)
