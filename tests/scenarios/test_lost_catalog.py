@@ -15,11 +15,11 @@ from capsa.api.members.replacement import replace_computer
 from capsa.core.health.alarms import Problem
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
-from capsa.errors import NoSpaceError
+from capsa.errors import NoSpaceError, UnreachableError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
-from tests.scenarios.household import Household
+from tests.scenarios.household import USB, Household
 from tests.scenarios.test_returned_catalog import SECOND, lose_the_catalog
 
 pytestmark = pytest.mark.gate
@@ -45,8 +45,9 @@ async def restart(ann):
 def test_nothing_reports_success_until_the_loss_is_acknowledged(tmp_path, replaces):
     async def main(world):
         ann = await lose_the_catalog(world, tmp_path, replaces=replaces)
+        assert WARNING in (await health_of(ann, locked=True)).sentence
         await ann.add(SimDrive(), SECOND, at="new")
-        assert (await ann.update("new")).may_lack_inherited
+        assert (await ann.update("new", locked=True)).may_lack_inherited
         assert (await ann.at("new", verify_and_count)).lost_catalogs == ("ann",)
         assert (await ann.at("new", repair_copies)).lost_catalogs == ("ann",)
         assert WARNING in (await ann.at("new", assess)).verdict.problems[Problem.DAMAGE]
@@ -80,6 +81,37 @@ def test_the_warning_ends_by_itself_when_the_drive_is_found(tmp_path):
 
 
 @pytest.mark.full
+def test_the_status_asks_for_the_found_drive_if_it_is_pulled_before_the_copies_are_made(tmp_path):
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path, replaces=True)
+        await ann.circle.cut_power("ben")
+        await ann.add(ann.usb, at="new")
+        await ann.update("new")
+        ann.circle.places("new").pull(ann.usb)
+        ann.circle.start("ben")
+        await restart(ann)
+        assert (await health_of(ann)).advice == "Plug in usb until the copies are made."
+        ann.circle.places("new").plug(ann.usb, USB)
+
+        async def is_safe():
+            return (await health_of(ann)).safety is Safety.SAFE
+
+        await ann.until(is_safe, within=600)
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_catalog_is_not_acknowledged_while_an_offline_member_may_have_it(tmp_path):
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path, absent=["cat"])
+        with pytest.raises(UnreachableError, match="Nothing was acknowledged"):
+            await ann.at("new", acknowledge_lost_catalogs)
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
 def test_each_computer_warns_until_the_loss_is_acknowledged_there(tmp_path):
     async def main(world):
         ann = await lose_the_catalog(world, tmp_path)
@@ -87,8 +119,13 @@ def test_each_computer_warns_until_the_loss_is_acknowledged_there(tmp_path):
         ann.add_computer("laptop", via="ben")
         await ann.circle.met("laptop", "new", "ben")
         await asyncio.sleep(60)
+        await ann.add(SimDrive(), SECOND, at="laptop")
+        assert (await ann.update("laptop", locked=True)).may_lack_inherited
         assert WARNING in (await health_of(ann, "laptop")).sentence
-        await ann.circle.cut_power("ben")
+        await ann.circle.cut_power("new")
+        await asyncio.sleep(400)
+        for _ in range(2):  # the first one counts again
+            assert (await ann.at("laptop", verify_and_count)).lost_catalogs == ("ann",)
         assert await ann.at("laptop", acknowledge_lost_catalogs) == ["ann"]
 
     simulate(main, 0)

@@ -40,7 +40,7 @@ class Outcome(StrEnum):
     UNREACHABLE = "unreachable"
     """A node that is off may have it."""
     WAITING = "waiting"
-    """It is only on this computer so far, and waits for its copies."""
+    """It is only on this computer or its targets so far, and waits for its copies."""
     PASSED = "passed"
     NO_COPIES = "no_copies"
     """Its owner asked for no copies."""
@@ -83,6 +83,8 @@ class Drill(Struct, frozen=True):
     """The names of the targets from which all that was tried came back."""
     absent_targets: tuple[str, ...] = ()
     """The names of those that could not be read, and were not tried."""
+    lost_catalogs: tuple[str, ...] = ()
+    """The names of the revoked computers whose files could not be tried, because their catalogs are lost."""
 
 
 def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[str]) -> Drill:

@@ -2,5 +2,5 @@
 
 Beside a node, `capsa.api.chores` runs them `unattended`.
 
-May use, of the packages beside it: `home`, `keystore`, `targets`.
+May use, of the packages beside it: `home`, `keystore`, `members`, `targets`.
 """

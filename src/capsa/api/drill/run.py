@@ -12,6 +12,7 @@ import msgspec
 from capsa.api.drill.record import change_drills, read_drills
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.kit import check_words, try_printed_card
+from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.targets.listing import ask_targets
 from capsa.client.drill.trial import DrillOrder, Trial
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -39,6 +40,9 @@ async def drill(
     seed = connection.entropy.take(SEED_SIZE)
     order = DrillOrder(None if everything else SAMPLE_SIZE, seed, on_miss=on_miss, progress=progress)
     done = await try_and_record(connection, order)
+    # This is not recorded as a failed drill: the health status reports it already, and an acknowledgement ends that.
+    if done.outcome in (Outcome.PASSED, Outcome.EMPTY) and (lost := await find_lost_catalogs(connection)):
+        done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
     return msgspec.structs.replace(done, words_checked=words is not None, kit=await try_printed_card(connection))
 
 

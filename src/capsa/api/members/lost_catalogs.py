@@ -6,9 +6,11 @@ Each computer keeps its own acknowledgements, so that a thief at one computer ca
 from __future__ import annotations
 
 from capsa.api.home.connection import HomeConnection
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.needs.count import count_files
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import AcknowledgeCatalogs, LostCatalog, unacknowledged
+from capsa.errors import UnreachableError
 
 
 async def find_lost_catalogs(connection: HomeConnection) -> tuple[str, ...]:
@@ -16,16 +18,30 @@ async def find_lost_catalogs(connection: HomeConnection) -> tuple[str, ...]:
     return tuple(one.computer for one in await _find_unacknowledged(connection))
 
 
+async def record_lost_catalogs(connection: HomeConnection) -> None:
+    """Count the files if a catalog is lost, so that the node can report the loss while the keys are locked."""
+    if await _find_unacknowledged(connection):
+        summary = await ask_summary(connection.link)
+        await count_files(connection.link, await connection.contents(), summary, connection.clock.now())
+
+
 async def acknowledge_lost_catalogs(connection: HomeConnection) -> list[str]:
-    """Stop reporting the catalogs that are lost now, and return the names of their computers. Nothing is deleted."""
-    # While a member is offline, the last count may know of a loss that a new look cannot confirm.
-    reported = (await glance_at_summary(connection.link)).lost_catalogs
-    if lost := {one.head: one.computer for one in (*reported, *await _find_unacknowledged(connection))}:
-        await connection.link.ask(AcknowledgeCatalogs(tuple(lost)), Done)
-    return list(lost.values())
+    """Stop reporting the catalogs that are lost now, and return the names of their computers. Nothing is deleted.
+
+    Raises `UnreachableError` if none is known to be lost, but one is missing that an offline member may have.
+    """
+    if lost := await _find_unacknowledged(connection):
+        await connection.link.ask(AcknowledgeCatalogs(tuple(one.head for one in lost)), Done)
+    elif (await connection.contents()).awaited:
+        raise UnreachableError(
+            "Nothing was acknowledged: a member who is offline may have the missing catalog.",
+            "Try again when all members are online, or revoke those that are gone for good.",
+        )
+    return [one.computer for one in lost]
 
 
 async def _find_unacknowledged(connection: HomeConnection) -> tuple[LostCatalog, ...]:
-    if not (lost := (await connection.contents()).lost_catalogs):
+    if not (contents := await connection.contents()).partial:
         return ()
-    return unacknowledged(lost, (await glance_at_summary(connection.link)).acknowledged)
+    summary = await glance_at_summary(connection.link)
+    return unacknowledged(contents.lost_catalogs_since(summary.count), summary.acknowledged)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import rescue, try_to_foresee
+from capsa.api.members.lost_catalogs import record_lost_catalogs
 from capsa.api.members.network import ask_balance
 from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, member_of
 from capsa.api.members.rotation import Rotation, rotate
@@ -163,6 +164,7 @@ async def revoke(
     secret = await rotate_after(connection, found.subject) if stolen else None
     with suppress(CapsaError):  # the revocation holds, and the next put tries again
         await connection.files().recorder.salvage()
+        await record_lost_catalogs(connection)
     if not stolen:
         return replace(found, told=told)
     return replace(found, told=told, secret=secret, loss=await _look(connection, plan, _AFTERWARDS_SECONDS))

@@ -25,7 +25,7 @@ from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevice
 from capsa.core.control.commands import Heads, HeadsReply
-from capsa.core.copies.grades import LostCatalog
+from capsa.core.copies.grades import FileCount, LostCatalog
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
@@ -135,6 +135,12 @@ class CurrentContents(Contents):
         """Whether it is time to look again if all pages of the other devices are at home."""
         others = {root.id for device, root in self.roots.items() if root and device != self.owner.device}
         return bool(others and self._link.gaps.unchecked(others, asyncio.get_running_loop().time()))
+
+    def lost_catalogs_since(self, count: FileCount | None) -> list[LostCatalog]:
+        """Return the `lost_catalogs`, and those of an earlier count that are `awaited` now: a member is offline."""
+        awaited = {head.digest for device, head in self.newest.items() if device in self.awaited}
+        earlier = [one for one in count.lost_catalogs if one.head in awaited] if count else []
+        return [*self.lost_catalogs, *earlier]
 
     def root_of(self, head: Head) -> PageRef | None:
         """Return where the catalog of one of these heads begins."""

@@ -191,6 +191,6 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         damaged,
         lost_pages,
         tuple(to_renew.values())[:LIST_MAX],
-        tuple(contents.lost_catalogs[:LIST_MAX]),
+        tuple(contents.lost_catalogs_since(summary.count)[:LIST_MAX]),
     )
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)

@@ -153,7 +153,7 @@ class LostCatalog(Struct, frozen=True, array_like=True):
 
 
 def unacknowledged(lost: Iterable[LostCatalog], acknowledged: Container[bytes]) -> tuple[LostCatalog, ...]:
-    """Return the first of the lost catalogs whose heads are not among the `acknowledged` ones."""
+    """Return up to `LIST_MAX` lost catalogs whose heads are not among the `acknowledged` ones."""
     return tuple(one for one in lost if one.head not in acknowledged)[:LIST_MAX]
 
 

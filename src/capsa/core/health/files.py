@@ -119,7 +119,7 @@ def _judge_by_targets(facts: FileFacts, count: FileCount | None, now: datetime) 
         sentence = f"Your files are on one disk only: {names} would be lost with it."
         return FileJudgment(Safety.RISK, sentence, "Add a target on another disk, or invite a person.", is_problem=True)
     if current := [line for line in apart if line.is_current]:
-        return FileJudgment(Safety.SAFE, f"{_yours(count)} safe on {name_with_times(current, now)}.")
+        return FileJudgment(Safety.SAFE, f"{_yours(facts, count)} safe on {name_with_times(current, now)}.")
     advice = "" if any(line.is_busy for line in apart) else "Run 'capsa target sync' while a target is plugged in."
     if not (filled := [line for line in apart if line.updated]):
         return FileJudgment(Safety.RISK, "No target has all your files yet.", advice, is_problem=True)
@@ -162,7 +162,7 @@ def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
         return _judge_waiting(facts, off, f"{_some(count, 'has', grade)} copies there.", now)
     friends = [line for line in off if line.owner != facts.owner]
     return FileJudgment(
-        Safety.SAFE, f"{_yours(count)} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip()
+        Safety.SAFE, f"{_yours(facts, count)} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip()
     )
 
 
@@ -176,8 +176,10 @@ def _tell_empty(facts: FileFacts) -> str:
     return f"This computer holds {join(shares)}. You have not stored any files yet."
 
 
-def _yours(count: FileCount | None) -> str:
+def _yours(facts: FileFacts, count: FileCount | None) -> str:
     """Return `Your 32 files are`."""
+    if facts.summary.lost_catalogs:
+        return "Your other files are"
     if count is not None and count.only_snapshots:
         return "Your snapshots are"
     files = sum(count.files) if count else 0
@@ -254,6 +256,10 @@ def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> 
         return FileJudgment(Safety.WORKING, sentence, advice, is_problem=True)
     if facts.pause_reason is not None:
         return FileJudgment(Safety.WORKING, f"{lack}; they will be made after the pause.", is_problem=True)
+    disks = [line for line in facts.targets if not line.address.is_bucket]
+    if absent := [line.name for line in disks if line.only_there and not line.is_present]:
+        advice = f"Plug in {join(absent)} until the copies are made."
+        return FileJudgment(Safety.WORKING, f"{lack}; some data is only on {join(absent)}.", advice, is_problem=True)
     end = f", done {tell_end(now, status.repair_seconds)}" if status.repair_seconds else ""
     return FileJudgment(Safety.WORKING, f"{lack}; they are being made{end}.", _leave_on(facts), is_problem=True)
 

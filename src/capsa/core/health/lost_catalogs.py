@@ -14,7 +14,7 @@ from capsa.core.text.quantities import join
 LOST_CATALOG: Final = "lost catalog"
 """The name of the finding."""
 _REMEDY: Final = (
-    "If a disk or a bucket has those backups, add it with 'capsa target add'. "
+    "If a disk or a bucket has the missing backups, add it with 'capsa target add', and run 'capsa repair'. "
     "Otherwise accept the loss with 'capsa acknowledge --lost-catalogs'."
 )
 

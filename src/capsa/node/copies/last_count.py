@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.core.catalog.heads import newest
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import FileCount, Grade, KeptCount, unacknowledged
 from capsa.core.ids import BlockId, ClaimId
@@ -66,10 +67,21 @@ class LastCount(Component):
             await self._save_value(_KEPT, after)
             self._kept = after
 
-    async def has_lost_catalogs(self) -> bool:
-        """Whether the last count skipped a catalog whose loss the owner has not acknowledged."""
+    async def may_lack_catalogs(self) -> bool:
+        """Whether a revoked computer's catalog may be lost, and the owner has not acknowledged that.
+
+        Until a count has read such a catalog, the node can only look for its first page.
+        """
         kept = await self.recall()
-        return bool(kept.count and unacknowledged(kept.count.lost_catalogs, kept.acknowledged))
+        if kept.count and unacknowledged(kept.count.lost_catalogs, kept.acknowledged):
+            return True
+        counted = kept.checked if kept.count and kept.count.worst < Grade.UNKNOWN else ()
+        settled, revoked = {*counted, *kept.acknowledged}, self._members.revoked_devices()
+        heads = newest(self._members.own_heads()).values() if revoked else ()
+        roots = [one.root_id for one in heads if one.root_id and one.device in revoked and one.digest not in settled]
+        with suppress(DiskError):  # `status` reports a failed disk
+            return bool(roots and await self._storage.store.missing(roots))
+        return True
 
     async def _is_discovery(self, count: FileCount) -> bool:
         """Whether a new count has met files that earlier updates of targets may have missed."""

@@ -129,7 +129,7 @@ class TargetKeeper(Component, TaskOwner):
             bin_days=record.bin_days,
             failure=record.failure,
             lacks=record.lacks,
-            may_lack_inherited=bool(self._inheritance_search.unasked) or await self._last_count.has_lost_catalogs(),
+            may_lack_inherited=bool(self._inheritance_search.unasked) or await self._last_count.may_lack_catalogs(),
             has_read_error=site.has_read_error,
         )
 

@@ -182,7 +182,7 @@ class TargetUpdater(Component):
             unproven = self._unproven_heads() if unasked else []
             inherited = [head for head in self._revoked_heads() if head not in unproven]
             # While a member is unasked, even the newest known head need not be the last one.
-            progress.may_lack_inherited = bool(unasked) or await self._last_count.has_lost_catalogs()
+            progress.may_lack_inherited = bool(unasked) or await self._last_count.may_lack_catalogs()
             if unproven and awaited:
                 progress.awaited = awaited
                 _note_unknown_parts(unproven, copy, progress)

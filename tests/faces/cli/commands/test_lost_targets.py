@@ -344,9 +344,10 @@ def test_commands_name_a_lost_catalog_until_it_is_acknowledged(ann, ben):
         assert warning in str(ann("status").last["reasons"])
         assert ann("verify", code=5).last["lost_catalogs"] == ["Ann"]
         ann("verify", "note")
+        assert ann("drill", code=5).last["lost_catalogs"] == ["Ann"]
         ann("acknowledge", "docs", "--lost-catalogs", code=2)
         assert ann("acknowledge", "--lost-catalogs").last == {"lost_catalogs": ["Ann"]}
-        assert "lost_catalogs" not in ann("verify").last
+        assert "lost_catalogs" not in ann("verify").last | ann("drill").last
         assert warning not in str(ann("status").last["reasons"])
         assert "has everything" in ann("target", "list").last["sentence"]
         ann.recover(ann.usb, code=5)

@@ -6,8 +6,9 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
-from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
 from capsa.api.snapshots.listing import list_snapshots
+from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
@@ -55,7 +56,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
     if options.prefix:
-        raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without a name.")
+        raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without FOLDER.")
     async with at_home(options, keys=True, members=True) as connection:
         computers = await acknowledge_lost_catalogs(connection)
     screen.document({"lost_catalogs": computers})
@@ -69,11 +70,14 @@ async def _accept_changes(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True, members=True) as connection:
         left = await confirm_changes(connection, options.prefix)
         pinned = [one for one in await list_snapshots(connection) if one.pinned]
+        lost = await find_lost_catalogs(connection)
     theirs = [one for one in pinned if one.device != format_id(connection.home.node)]
     screen.document({"left": left})
     screen.say("All deletions and changes so far are acknowledged.")
     for one in theirs:
         stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
         screen.note(f"{stays} Run 'capsa acknowledge' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
+    for warning in warn_of_lost_catalogs(lost):
+        screen.note(one_line(warning))
     if left:
         screen.note(f"Also removed or changed in other folders: {count_of(left, 'file')}. See 'capsa status'.")

@@ -10,6 +10,7 @@ from msgspec.structs import asdict, replace
 
 from capsa.api.drill.run import drill
 from capsa.core.drill import Drill, Miss, Outcome
+from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
@@ -38,7 +39,7 @@ EXAMPLES: Final = (
 _REASONS: Final = {
     Outcome.LOST: "lost or damaged on the other computers",
     Outcome.UNREACHABLE: "on no computer that answers",
-    Outcome.WAITING: "only on this computer so far",
+    Outcome.WAITING: "only on this computer or its targets so far",
     Outcome.NO_COPIES: "stored without copies",
 }
 _TARGET_REASONS: Final = {
@@ -83,11 +84,12 @@ def main(options: Namespace, screen: Screen) -> Exit:
     if words is None and not options.json and is_terminal(sys.stdin) and somebody_is_there():
         words = ask_words("Type the 24 recovery words from your paper, or press Enter to skip: ").strip() or None
     done = run(_drill(options, screen, words))
-    screen.document(without_empty(asdict(replace(done, missed=())), "missed", "targets", "absent_targets"))
+    summary = asdict(replace(done, missed=()))
+    screen.document(without_empty(summary, "missed", "targets", "absent_targets", "lost_catalogs"))
     if done.files:
         lists = f", and the lists of {count_of(done.snapshots, 'snapshot')}" if done.snapshots else ""
         screen.say(f"{done.files:,} of {count_of(done.stored, 'file')} fetched ({show_size(done.size)}){lists}.")
-    if done.targets:
+    if done.targets and not done.lost_catalogs:
         screen.say(one_line(f"A new computer could recover from {join(done.targets)} with your recovery words alone."))
     if done.absent_targets:
         screen.note(one_line(f"Not tried, since not plugged in or not readable: {join(done.absent_targets)}."))
@@ -100,6 +102,8 @@ def main(options: Namespace, screen: Screen) -> Exit:
     code, sentence = _ENDS[done.outcome]
     if any(miss.target for miss in done.missed):
         sentence = _TARGET_ENDS.get(done.outcome, sentence)
+    for warning in warn_of_lost_catalogs(done.lost_catalogs):
+        sentence = f"The drill failed. {one_line(warning)}"
     (screen.note if code else screen.say)(sentence)
     return code
 

@@ -37,7 +37,7 @@ function warnings(here, toDo, node) {
   const warning = (text, label, work) => h("div", { class: "sheet heed" }, draw("warning"), h("p", {}, text), label && button(label, doing(work)));
   return [
     here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was intended", () => call("POST", "/local/backups/meant")),
-    here.lost_catalogs !== "" && warning(`${here.lost_catalogs} If a disk or a bucket has those backups, add it below.`, "Accept the loss", () => call("POST", "/local/backups/acknowledge-lost-catalogs")),
+    here.lost_catalogs !== "" && warning(`${here.lost_catalogs} If a disk or a bucket has the missing backups, add it below.`, "Accept the loss", () => call("POST", "/local/backups/acknowledge-lost-catalogs")),
     active && !here.unattended && warning("Backups will stop when your keys lock.", "Let capsa unlock my keys …", allowUnattended),
     active && !toDo.starts_alone && (toDo.can_start_alone ? warning("Backups are made only while capsa runs.", "Start with this computer", () => call("POST", "/service", { node }))
       : warning("Backups are made only while capsa runs. Open it whenever you start this computer.")),
