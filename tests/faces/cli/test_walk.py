@@ -308,6 +308,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     walk("ann", "bin", "restore", "--at", "2020-01-01", "--holder", "Ben", code=3)
     walk("ann", "bin", "restore", "drafts/a", "--remove-added", "--yes", code=2)
     assert walk("ann", "acknowledge", "drafts") == [{"left": 0}]
+    assert walk("ann", "acknowledge", "--lost-catalogs") == [{"lost_catalogs": []}]
 
 
 def walk_the_backups(walk: Walk, out: Path) -> None:
