@@ -14,6 +14,8 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.kit import check_words, try_printed_card
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.targets.listing import ask_targets
+from capsa.client.catalog.current import read_contents
+from capsa.client.drill.link import DrillLink
 from capsa.client.drill.trial import DrillOrder, Trial
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.catalog import EndDrill
@@ -40,9 +42,11 @@ async def drill(
     seed = connection.entropy.take(SEED_SIZE)
     order = DrillOrder(None if everything else SAMPLE_SIZE, seed, on_miss=on_miss, progress=progress)
     done = await try_and_record(connection, order)
-    # This is not recorded as a failed drill: the health status reports it already, and an acknowledgement ends that.
-    if done.outcome in (Outcome.PASSED, Outcome.EMPTY) and (lost := await find_lost_catalogs(connection)):
-        done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
+    if done.outcome in (Outcome.PASSED, Outcome.EMPTY):
+        contents = await read_contents(DrillLink(connection.link, at_home=True), connection.owner())  # keeps no page
+        # This is not recorded as a failed drill: the health status reports it until it is acknowledged.
+        if lost := await find_lost_catalogs(connection, contents):
+            done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
     return msgspec.structs.replace(done, words_checked=words is not None, kit=await try_printed_card(connection))
 
 

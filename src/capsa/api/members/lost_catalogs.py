@@ -6,6 +6,7 @@ Each computer keeps its own acknowledgements, so that a thief at one computer ca
 from __future__ import annotations
 
 from capsa.api.home.connection import HomeConnection
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.needs.count import count_files
 from capsa.core.control.commands import Done
@@ -13,9 +14,12 @@ from capsa.core.copies.grades import AcknowledgeCatalogs, LostCatalog, unacknowl
 from capsa.errors import UnreachableError
 
 
-async def find_lost_catalogs(connection: HomeConnection) -> tuple[str, ...]:
-    """Return the names of the computers whose lost catalogs were not acknowledged. The keys must be unlocked."""
-    return tuple(one.computer for one in await _find_unacknowledged(connection))
+async def find_lost_catalogs(connection: HomeConnection, contents: CurrentContents | None = None) -> tuple[str, ...]:
+    """Return the names of the computers whose lost catalogs were not acknowledged.
+
+    The keys must be unlocked. The catalog is read, unless its `contents` are given.
+    """
+    return tuple(one.computer for one in await _find_unacknowledged(connection, contents))
 
 
 async def record_lost_catalogs(connection: HomeConnection) -> None:
@@ -40,8 +44,11 @@ async def acknowledge_lost_catalogs(connection: HomeConnection) -> list[str]:
     return [one.computer for one in lost]
 
 
-async def _find_unacknowledged(connection: HomeConnection) -> tuple[LostCatalog, ...]:
-    if not (contents := await connection.contents()).partial:
+async def _find_unacknowledged(
+    connection: HomeConnection, contents: CurrentContents | None = None
+) -> tuple[LostCatalog, ...]:
+    contents = contents or await connection.contents()
+    if not contents.partial:
         return ()
     summary = await glance_at_summary(connection.link)
     return unacknowledged(contents.lost_catalogs_since(summary.count), summary.acknowledged)
