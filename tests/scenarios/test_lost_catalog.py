@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 
+import msgspec
 import pytest
 
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.copies.reconciliation import repair_copies, verify_and_count
+from capsa.api.drill.run import drill
+from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.health.verdict import ask_health, assess
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.members.replacement import replace_computer
@@ -16,6 +19,7 @@ from capsa.core.health.alarms import Problem
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.errors import NoSpaceError, UnreachableError
+from capsa.node.copies.last_count import LastCount
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
@@ -63,6 +67,47 @@ def test_nothing_reports_success_until_the_loss_is_acknowledged(tmp_path, replac
         assert not (await ann.at("new", repair_copies)).lost_catalogs
         assert not (await ann.update("new")).may_lack_inherited
         assert await ann.at("new", acknowledge_lost_catalogs) == []
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("unattended", [False, True])
+def test_no_drill_is_recorded_as_passed_until_the_loss_is_acknowledged(tmp_path, unattended):
+    async def run_drill(home):
+        return await (UnattendedDrill(home, 10**6, 1.0, lambda: False).try_once() if unattended else drill(home))
+
+    async def main(world):
+        ann = await lose_the_catalog(world, tmp_path)
+        assert (await ann.at("new", run_drill)).lost_catalogs == ("ann",)
+        assert (await health_of(ann)).drilled is None
+
+        await ann.at("new", acknowledge_lost_catalogs)
+        assert (await health_of(ann)).safety is Safety.SAFE
+        await ann.at("new", run_drill)
+        assert (await health_of(ann)).drilled is not None
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_the_count_of_an_earlier_release_does_not_hide_the_loss(tmp_path, monkeypatch):
+    save = LastCount._save_value
+
+    async def save_as_before(self, name, kept):
+        count = kept.count and msgspec.structs.replace(kept.count, lost_catalogs=())
+        await save(self, name, msgspec.structs.replace(kept, count=count, reports_lost_catalogs=False))
+
+    async def main(world):
+        with monkeypatch.context() as patch:
+            patch.setattr(LastCount, "_save_value", save_as_before)
+            ann = await lose_the_catalog(world, tmp_path)
+            await health_of(ann)
+        await restart(ann)
+        assert (await health_of(ann, locked=True)).safety is not Safety.SAFE
+        await ann.add(SimDrive(), SECOND, at="new")
+        assert (await ann.update("new", locked=True)).may_lack_inherited
+        assert WARNING in (await health_of(ann)).sentence
 
     simulate(main, 0)
 

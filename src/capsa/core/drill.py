@@ -204,10 +204,13 @@ class DrillHistory(Struct, frozen=True):
         return replace(self, began=now, seed=seed, tries=1, tried=now)
 
     def after(self, drill: Drill, lost: Mapping[str, int], now: float) -> DrillHistory:
-        """Return the history after a drill; `lost` are its suspects."""
+        """Return the history after a drill; `lost` are its suspects.
+
+        A lost catalog makes neither a pass nor a failure: the health status reports it until it is acknowledged.
+        """
         if drill.outcome is Outcome.PASSED:
             return DrillHistory(passed=now)
-        if drill.outcome in (Outcome.EMPTY, Outcome.NO_COPIES):
+        if drill.outcome in (Outcome.EMPTY, Outcome.NO_COPIES) or drill.lost_catalogs:
             return DrillHistory(passed=self.passed, tried=self.tried)
         if drill.outcome in (Outcome.ALONE, Outcome.ABSENT):
             return replace(self, tries=0)

@@ -42,11 +42,6 @@ async def drill(
     seed = connection.entropy.take(SEED_SIZE)
     order = DrillOrder(None if everything else SAMPLE_SIZE, seed, on_miss=on_miss, progress=progress)
     done = await try_and_record(connection, order)
-    if done.outcome in (Outcome.PASSED, Outcome.EMPTY):
-        contents = await read_contents(DrillLink(connection.link, at_home=True), connection.owner())  # keeps no page
-        # This is not recorded as a failed drill: the health status reports it until it is acknowledged.
-        if lost := await find_lost_catalogs(connection, contents):
-            done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
     return msgspec.structs.replace(done, words_checked=words is not None, kit=await try_printed_card(connection))
 
 
@@ -55,15 +50,26 @@ async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill
     root = connection.home.root
     history = await connection.workers.run(Lane.DISK, read_drills, root)
     done, suspects = await _try_all(connection, order, history.suspects)
+    has_lost_files = done.outcome is Outcome.LOST
+    if done.outcome in (Outcome.PASSED, Outcome.EMPTY) and (lost := await _find_lost_catalogs(connection)):
+        done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
     now = connection.clock.now()
 
     def record(latest: DrillHistory) -> DrillHistory:
         overtaken = latest.problem and latest.failed != history.failed  # by a drill whose losses this one did not try
-        return latest if overtaken and done.outcome is not Outcome.LOST else latest.after(done, suspects, now)
+        return latest if overtaken and not has_lost_files else latest.after(done, suspects, now)
 
     with suppress(OSError):  # a full disk is no reason to withhold the result
         await connection.workers.run(Lane.DISK, change_drills, root, record)
     return done
+
+
+async def _find_lost_catalogs(connection: HomeConnection) -> tuple[str, ...]:
+    """Return what `find_lost_catalogs` does, without keeping any catalog page in the home."""
+    if not (await connection.roster()).revoked_devices(connection.home.owner):
+        return ()
+    contents = await read_contents(DrillLink(connection.link, at_home=True), connection.owner())
+    return await find_lost_catalogs(connection, contents)
 
 
 async def _try_all(

@@ -307,3 +307,5 @@ class KeptCount(Struct, frozen=True, array_like=True):
     """How many counts met `unclaimed` data or returned pages. Each such count makes all targets outdated."""
     acknowledged: Ids = ()
     """As in `GradeSummary`."""
+    reports_lost_catalogs: bool = False
+    """False if an earlier release wrote this: it took a head for checked even if the catalog was lost."""

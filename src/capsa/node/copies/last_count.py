@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.core.catalog.heads import newest
+from capsa.core.catalog.heads import Head, newest
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import FileCount, Grade, KeptCount, unacknowledged
 from capsa.core.ids import BlockId, ClaimId
@@ -44,8 +44,22 @@ class LastCount(Component):
     async def recall(self) -> KeptCount:
         if not self._recalled:
             stored = await self._load_value(_KEPT, KeptCount, size_max=_KEPT_SIZE_MAX)
-            self._kept, self._recalled = stored or self._kept, True
+            self._kept, self._recalled = self._upgrade(stored or self._kept), True
         return self._kept
+
+    def _upgrade(self, kept: KeptCount) -> KeptCount:
+        """Return `kept` with the heads of revoked computers unchecked, if a lost catalog may have gone unreported."""
+        if kept.reports_lost_catalogs:
+            return kept
+        revoked = {head.digest for head in self._find_revoked_heads()}
+        checked = tuple(head for head in kept.checked if head not in revoked)
+        return replace(kept, checked=checked, reports_lost_catalogs=True)
+
+    def _find_revoked_heads(self) -> list[Head]:
+        """Return the newest head of each revoked computer."""
+        revoked = self._members.revoked_devices()
+        heads = newest(self._members.own_heads()).values() if revoked else ()
+        return [head for head in heads if head.device in revoked]
 
     async def remember(self, *, checked: set[bytes], count: FileCount | None = None) -> None:
         """Add to the heads that are checked, and keep a new count; on a disk that takes nothing, until a restart."""
@@ -54,7 +68,9 @@ class LastCount(Component):
             before = await self.recall()
             checked = checked.union(before.checked).intersection(self._census.other_heads().values())
             discoveries = before.discoveries + is_discovery
-            self._kept = KeptCount(count or before.count, tuple(sorted(checked)), discoveries, before.acknowledged)
+            self._kept = replace(
+                before, count=count or before.count, checked=tuple(sorted(checked)), discoveries=discoveries
+            )
             if self._kept != before:
                 with suppress(DiskError, NoSpaceError):
                     await self._save_value(_KEPT, self._kept)
@@ -76,9 +92,8 @@ class LastCount(Component):
         if kept.count and unacknowledged(kept.count.lost_catalogs, kept.acknowledged):
             return True
         counted = kept.checked if kept.count and kept.count.worst < Grade.UNKNOWN else ()
-        settled, revoked = {*counted, *kept.acknowledged}, self._members.revoked_devices()
-        heads = newest(self._members.own_heads()).values() if revoked else ()
-        roots = [one.root_id for one in heads if one.root_id and one.device in revoked and one.digest not in settled]
+        settled = {*counted, *kept.acknowledged}
+        roots = [one.root_id for one in self._find_revoked_heads() if one.root_id and one.digest not in settled]
         with suppress(DiskError):  # `status` reports a failed disk
             return bool(roots and await self._storage.store.missing(roots))
         return True
