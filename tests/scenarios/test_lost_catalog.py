@@ -15,6 +15,7 @@ from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.health.verdict import ask_health, assess
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.members.replacement import replace_computer
+from capsa.api.members.revoke import revoke
 from capsa.core.health.alarms import Problem
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
@@ -91,7 +92,9 @@ def test_no_drill_is_recorded_as_passed_until_the_loss_is_acknowledged(tmp_path,
 
 
 @pytest.mark.full
-def test_the_count_of_an_earlier_release_does_not_hide_the_loss(tmp_path, monkeypatch):
+@pytest.mark.parametrize("command", [ask_health, drill])
+@pytest.mark.parametrize("alone", [False, True])
+def test_the_count_of_an_earlier_release_does_not_hide_the_loss(tmp_path, monkeypatch, alone, command):
     save = LastCount._save_value
 
     async def save_as_before(self, name, kept):
@@ -102,12 +105,17 @@ def test_the_count_of_an_earlier_release_does_not_hide_the_loss(tmp_path, monkey
         with monkeypatch.context() as patch:
             patch.setattr(LastCount, "_save_value", save_as_before)
             ann = await lose_the_catalog(world, tmp_path)
+            if alone:
+                await ann.at("new", revoke, "ben")
+            await ann.add(SimDrive(), SECOND, at="new")
+            await ann.update("new")
             await health_of(ann)
-        await restart(ann)
-        assert (await health_of(ann, locked=True)).safety is not Safety.SAFE
-        await ann.add(SimDrive(), SECOND, at="new")
+        await ann.restart("new")
+        await asyncio.sleep(120)
         assert (await ann.update("new", locked=True)).may_lack_inherited
-        assert WARNING in (await health_of(ann)).sentence
+        assert "have not been counted" in (await health_of(ann, locked=True)).sentence
+        await ann.at("new", command)
+        assert WARNING in (await health_of(ann, locked=True)).sentence
 
     simulate(main, 0)
 

@@ -12,7 +12,7 @@ import msgspec
 from capsa.api.drill.record import change_drills, read_drills
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.kit import check_words, try_printed_card
-from capsa.api.members.lost_catalogs import find_lost_catalogs
+from capsa.api.members.lost_catalogs import find_lost_catalogs, record_lost_catalogs
 from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.current import read_contents
 from capsa.client.drill.link import DrillLink
@@ -21,7 +21,7 @@ from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.catalog import EndDrill
 from capsa.core.control.commands import Done
 from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome, with_targets
-from capsa.errors import LostConnectionError, UnreachableError
+from capsa.errors import CapsaError, LostConnectionError, UnreachableError
 from capsa.runtime import Lane
 
 
@@ -53,6 +53,8 @@ async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill
     has_lost_files = done.outcome is Outcome.LOST
     if done.outcome in (Outcome.PASSED, Outcome.EMPTY) and (lost := await _find_lost_catalogs(connection)):
         done = msgspec.structs.replace(done, outcome=Outcome.LOST, lost_catalogs=lost)
+        with suppress(CapsaError):  # the result names the loss in any case
+            await record_lost_catalogs(connection)
     now = connection.clock.now()
 
     def record(latest: DrillHistory) -> DrillHistory:

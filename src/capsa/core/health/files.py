@@ -119,6 +119,8 @@ def _judge_by_targets(facts: FileFacts, count: FileCount | None, now: datetime) 
         sentence = f"Your files are on one disk only: {names} would be lost with it."
         return FileJudgment(Safety.RISK, sentence, "Add a target on another disk, or invite a person.", is_problem=True)
     if current := [line for line in apart if line.is_current]:
+        if facts.summary.unchecked:
+            return _judge_uncounted(facts)
         return FileJudgment(Safety.SAFE, f"{_yours(facts, count)} safe on {name_with_times(current, now)}.")
     advice = "" if any(line.is_busy for line in apart) else "Run 'capsa target sync' while a target is plugged in."
     if not (filled := [line for line in apart if line.updated]):
@@ -154,8 +156,7 @@ def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
     if not summary.entries or (count is not None and not (any(count.files) or only_snapshots or summary.unchecked)):
         return FileJudgment(Safety.EMPTY, _tell_empty(facts), "" if facts.others or facts.targets else _INVITE)
     if summary.unchecked:
-        sentence = "The files from your other computers have not been counted since they changed."
-        return FileJudgment(Safety.WORKING, sentence, _count_anew(facts))
+        return _judge_uncounted(facts)
     keepers = {one.node for one in facts.status.keepers}
     off = [line for line in facts.silent if line.node in keepers]
     if grade is Grade.ASLEEP or not facts.status.alive:
@@ -164,6 +165,11 @@ def _judge_by_copies(facts: FileFacts, now: datetime) -> FileJudgment:
     return FileJudgment(
         Safety.SAFE, f"{_yours(facts, count)} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip()
     )
+
+
+def _judge_uncounted(facts: FileFacts) -> FileJudgment:
+    sentence = "The files from your other computers have not been counted since they changed."
+    return FileJudgment(Safety.WORKING, sentence, _count_anew(facts))
 
 
 def _tell_empty(facts: FileFacts) -> str:
