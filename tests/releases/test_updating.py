@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from functools import partial
 from pathlib import Path
@@ -32,6 +33,10 @@ def test_status_names_the_nodes_of_the_first_release_until_they_are_updated(tmp_
         until(partial(waits_for, network, "ann"), "Ann to wait for nobody")
 
 
+def has_finished_a_run(home):
+    return json.loads((home / "kept.json").read_text())["folders"]["photos"]["kept"] > 0
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
 def test_a_node_goes_on_backing_up_between_an_upgrade_and_its_restart(tmp_path, release):
@@ -43,6 +48,7 @@ def test_a_node_goes_on_backing_up_between_an_upgrade_and_its_restart(tmp_path, 
     (photos / "sea").write_text("the sea")
     with installed.up(home, "--http", "off"):
         until(lambda: installed.run(home, "info", "photos/sea").code == 0, "the first run")
+        until(partial(has_finished_a_run, home), "the end of the first run, whose process still imports modules")
         code.rename(tmp_path / "replaced")
         shutil.copytree(Path(capsa.__file__).parent, code)
         (photos / "hill").write_text("a hill")
