@@ -233,3 +233,38 @@ async def test_the_terminal_is_left_alone(
         await here.end()
         assert here.error is not None
     assert capfd.readouterr() == ("", "") and not caplog.records
+
+
+@pytest.mark.parametrize("steps", range(5))
+def test_nothing_is_printed_if_the_peer_hangs_up_just_as_the_node_stops(capfd, steps):
+    async def main():
+        there, calls = Recorder(), []
+
+        def accept():
+            calls.append(asyncio.current_task())
+            return there
+
+        listener = await GrpcTransport().listen("grpc://127.0.0.1:0", accept)
+        (await GrpcTransport().dial(listener.address, Recorder())).abort()
+        while not (calls[0].cancelling() or calls[0].done()):  # noqa: ASYNC110 - no event marks this step
+            await asyncio.sleep(0)
+        there.connection.abort()
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        await listener.close()
+        assert calls[0].done()
+
+    asyncio.run(main())
+    assert not capfd.readouterr().err
+
+
+async def test_a_peer_that_reads_nothing_does_not_keep_the_listener_from_closing(monkeypatch):
+    monkeypatch.setattr("capsa.net.transports.grpc._LINGER_SECONDS", 0.01)
+    async with _calling() as (server, call):
+        await call.read()
+        server.accepted[0].connection.write(memoryview(bytes(size := 64_000_000)))
+        server.accepted[0].connection.close()
+        await server.listener.close()
+        while (message := await call.read()) is not grpc.aio.EOF:
+            size -= len(decode(message))
+        assert size == 0

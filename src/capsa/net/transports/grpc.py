@@ -11,7 +11,7 @@ import logging
 import os
 from abc import abstractmethod
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 from urllib.parse import quote, unquote
 
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
@@ -57,6 +57,8 @@ _SERVER_OPTIONS: Final = {
     "grpc.http2.min_ping_interval_without_data_ms": 10_000,
 }
 _FOREVER: Final = 1e9
+_LINGER_SECONDS: Final = 1.0
+"""How long a closing listener waits for calls that are ending: a peer that reads nothing can hold up its call."""
 _ENVIRONMENT: Final = {
     "GRPC_VERBOSITY": "NONE",  # it writes to the terminal
     "GRPC_DNS_RESOLVER": "native",  # its own knows no names of the local network
@@ -77,9 +79,14 @@ class GrpcTransport:
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
         url = parse_address(address, self.scheme)
         grpc = _load(address)
+        calls: _Calls = {}
 
         async def serve(_: object, context: Any) -> None:
-            await _Accepted(accept(), _format_peer(context.peer(), self.scheme), context, self._silence_seconds).run()
+            task = asyncio.current_task()
+            assert task is not None
+            calls[task] = _Accepted(accept(), _format_peer(context.peer(), self.scheme), context, self._silence_seconds)
+            task.add_done_callback(calls.pop)
+            await calls[task].run()
 
         handler = grpc.stream_stream_rpc_method_handler(serve)
         server = grpc.aio.server(
@@ -96,7 +103,7 @@ class GrpcTransport:
             await (await listen_at(url, accept)).close()  # which tells the reason
             raise RefusedError(f"Cannot listen on {url}.", "Choose another with --listen.") from error
         await server.start()
-        return _GrpcListener(server, str(url._replace(port=port)))
+        return _GrpcListener(server, str(url._replace(port=port)), calls)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
         url = parse_address(address, self.scheme)
@@ -233,6 +240,10 @@ class _GrpcConnection(QueuedConnection):
 class _Accepted(_GrpcConnection):
     """The end that listens."""
 
+    @property
+    def is_ending(self) -> bool:
+        return self._ended
+
     async def run(self) -> None:
         """Be the connection until it ends."""
         import grpc
@@ -270,18 +281,26 @@ class _Dialled(_GrpcConnection):
         await self._stream.done_writing()  # the other side ends the call when it has taken all
 
 
+_Calls: TypeAlias = dict[asyncio.Task[Any], _Accepted]
+"""The accepted connections, by the library's tasks that serve them."""
+
+
 class _GrpcListener:
     """A `Listener` of a server, which lives until its last call has ended."""
 
-    def __init__(self, server: Any, address: str) -> None:
+    def __init__(self, server: Any, address: str, calls: _Calls) -> None:
         self.address = address
         self._server = server
+        self._calls = calls
         self._stopping: asyncio.Task[None] | None = None
 
     async def close(self) -> None:
         if self._stopping is None:
             self._stopping = asyncio.create_task(self._stop())
             await asyncio.sleep(0)
+        # The library prints a traceback if the event loop ends in the same step as a call.
+        if ending := [task for task, connection in self._calls.items() if connection.is_ending]:
+            await asyncio.wait(ending, timeout=_LINGER_SECONDS)
 
     async def _stop(self) -> None:
         try:
