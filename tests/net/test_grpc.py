@@ -246,8 +246,9 @@ def test_nothing_is_printed_if_the_peer_hangs_up_just_as_the_node_stops(capfd, s
 
         listener = await GrpcTransport().listen("grpc://127.0.0.1:0", accept)
         (await GrpcTransport().dial(listener.address, Recorder())).abort()
-        while not (calls[0].cancelling() or calls[0].done()):  # noqa: ASYNC110 - no event marks this step
-            await asyncio.sleep(0)
+        async with asyncio.timeout(10):
+            while not (calls[0].cancelling() or calls[0].done()):  # noqa: ASYNC110 - no event marks this step
+                await asyncio.sleep(0)
         there.connection.abort()
         for _ in range(steps):
             await asyncio.sleep(0)
