@@ -5,9 +5,12 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypedDict
+
+from msgspec.structs import replace
 
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.places import absolute
@@ -53,6 +56,37 @@ async def parse_address(place: str | os.PathLike[str], service: BucketArguments)
         raise UnreachableError(f"{text} does not answer.", "Check the share and the network.") from None
     location = os.fsencode(path.parent if path.name == FOLDER else path)
     return TargetAddress(location, mount_of(location))
+
+
+def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -> TargetAddress:
+    """Complete the address of a known bucket: its endpoint, region and credentials each stay unless they are given.
+
+    The credentials also stay when the owner gives a new endpoint, as for a server that has moved. A request contains
+    only the key's id and a signature that is bound to the host, never the secret key. Dropping the file would not be
+    safer, because the key in the environment, which may belong to another provider, would be used in its place.
+
+    Raises `UsageError` if several services have a known bucket of this name, and it is unclear which one is meant.
+    """
+    same_name = [one for one in known if address.is_bucket and one.location == address.location]
+    if not same_name:
+        return address
+    if not (address.endpoint or address.region or address.credentials):
+        return same_name[0]
+    candidates = [one for one in same_name if address.endpoint and one.endpoint == address.endpoint] or same_name
+    if len({one.endpoint for one in candidates}) > 1:
+        if address.endpoint and address.credentials:
+            return address
+        raise UsageError(
+            f"You have targets at {address.location.decode()} with several services, so it is unclear which you mean.",
+            "Give the endpoint of one of them with --endpoint. For a further service, also give --credentials.",
+        )
+    remembered = candidates[0]
+    return replace(
+        address,
+        endpoint=address.endpoint or remembered.endpoint,
+        region=address.region or remembered.region,
+        credentials=address.credentials or remembered.credentials,
+    )
 
 
 async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
+from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
 from capsa.api.targets.inheritance import count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.space import offer_releases
@@ -109,7 +109,7 @@ async def add_target(
     lines = await ask_targets(connection)
     if source is not None and (known := find_target(lines, os.fspath(place))):
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
-    address = _with_known_service(await parse_address(place, service), lines)
+    address = with_known_service(await parse_address(place, service), [line.address for line in lines])
     shares_disk = await is_on_same_disk(address, source or connection.home.root)
     request = AddTarget(address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None)
     try:
@@ -129,13 +129,6 @@ async def add_target(
             "That period is set when a target is created. For another one, create a target in another folder.",
         )
     return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size)
-
-
-def _with_known_service(address: TargetAddress, lines: Sequence[TargetLine]) -> TargetAddress:
-    """Return a bucket's address with the settings that were remembered, unless new ones are given."""
-    if address.is_bucket and not (address.endpoint or address.region or address.credentials):
-        return next((line.address for line in lines if line.address.location == address.location), address)
-    return address
 
 
 async def update_targets(
