@@ -92,6 +92,8 @@ class Node:
         self.answer: Handler | None = None
         """Answers a command, once the node is ready."""
         self._observer: NodeObserver | None = None
+        self._maintenance: Maintenance | None = None
+        self._control: CommandHandlers | None = None
         self._boot = entropy.take(16)
         self.shutdown = Shutdown()
         """The owner's request to end it, for which the caller of `run` waits."""
@@ -137,6 +139,7 @@ class Node:
         self._observer = NodeObserver(context, peers, replication, maintenance, targets)
         handlers = PeerHandlers(context, peers, replication, maintenance)
         self.answer = control.handle
+        self._maintenance, self._control = maintenance, control
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:
@@ -170,6 +173,14 @@ class Node:
     def are_backups_paused(self) -> bool:
         """Whether the automatic pause holds back scheduled backups."""
         return self._pause is not None and self._pause.holds_backups
+
+    async def maintain(self) -> None:
+        """Do the maintenance that is due, before a node ends that ran only for commands.
+
+        Commands that only read are not delayed by it.
+        """
+        if self._maintenance is not None and self._control is not None and self._control.was_asked_to_change:
+            await self._maintenance.run_due()
 
     async def wait_unused(self) -> None:
         """Wait until no program asks anything of this node."""

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from contextlib import suppress
+from typing import Final
 
-from capsa.node.context import NodeContext
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.store.collection import is_upkeep_due
+from capsa.errors import CapsaError
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.store.block_repair import BlockRepairer
@@ -15,15 +23,32 @@ from capsa.node.store.owner_limits import Balances, OwnerLimits
 from capsa.node.store.page_allowance import PageAllowance
 from capsa.node.store.refill import Refiller
 from capsa.node.store.scrubber import Scrubber
-from capsa.runtime import concurrently
+from capsa.runtime import concurrently, loop_time
+
+COMMAND_SECONDS: Final = 10.0
+"""The longest time by which maintenance delays the end of a command. The next command continues the work."""
+_SCRUB_SECONDS: Final = 2.0
+"""How long a command reads the store again, once a day."""
+_MAINTAINED: Final = "maintained"
+_MAINTAINED_SIZE_MAX: Final = 256
 
 _log = logging.getLogger(__name__)
 
 
-class Maintenance:
+class _Maintained(Struct, frozen=True, array_like=True):
+    """When commands last finished each part of the daily maintenance, in Unix times; 0 stands for never."""
+
+    collected: int = 0
+    """When the expired blocks were deleted from the bin, and the store was compacted."""
+    scrubbed: int = 0
+    """When a part of the store was read again."""
+
+
+class Maintenance(Component):
     """The components that bound what the store takes, and keep what it has intact."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+        super().__init__(context)
         self.active_puts = ActivePuts(context)
         self.balances = Balances(context, peers)
         self.limits = OwnerLimits(context, self.balances)
@@ -45,6 +70,42 @@ class Maintenance:
         if (bucket := self._bucket) is not None:
             running.append(follow_outages(lambda: bucket.outage, self._peers.pool))
         await concurrently(running)
+
+    async def run_due(self) -> None:
+        """Do the maintenance that is due, for at most `COMMAND_SECONDS`, in a node that runs only for a command.
+
+        A failure is only logged, because the command's own work is done. A store in a bucket is left to a running
+        node, since nothing may be deleted there in the first minutes after a start.
+        """
+        if self._bucket is not None:
+            return
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(COMMAND_SECONDS):
+                    await self._do_due()
+        except CapsaError as error:
+            _log.warning("maintenance postponed: %s", error.message)
+
+    async def _do_due(self) -> None:
+        done = await self._load_value(_MAINTAINED, _Maintained, size_max=_MAINTAINED_SIZE_MAX) or _Maintained()
+        now = int(self._clock.now())
+        is_daily = is_upkeep_due(now, done.collected)
+        # A release cannot wait for the daily round, because the bin's period starts only when blocks enter the bin.
+        if (is_daily or self._storage.released.is_set()) and await self._may_collect():
+            self._storage.released.clear()
+            is_collected = await self.collector.collect(discarding=is_daily)
+            if is_daily:
+                await self.collector.compact_all()
+            if is_daily and is_collected:
+                await self._save_value(_MAINTAINED, done := replace(done, collected=now))
+        if is_upkeep_due(now, done.scrubbed):
+            await self._save_value(_MAINTAINED, replace(done, scrubbed=now))  # first, so that a failure is not repeated
+            await self.scrubber.scrub_until(loop_time() + _SCRUB_SECONDS)
+            await self._repairer.mend()
+
+    async def _may_collect(self) -> bool:
+        """Whether the store knows all claims. Only a running node fetches the lost ones from other nodes."""
+        return not (self._peers.members.others() and await self.refiller.is_due())
 
     async def _tell_of_losses(self) -> None:
         """End all sessions when files of the store are lost: with the next one, a home asks for proof of its copies."""

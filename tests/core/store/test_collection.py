@@ -8,7 +8,7 @@ import pytest
 
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import OwnerId
-from capsa.core.store.collection import Allowance, Observation, Unconfirmed, compute_allowance
+from capsa.core.store.collection import Allowance, ClockHistory, Observation, Unconfirmed, compute_allowance
 
 YEAR = 365 * 86400.0
 DAY = 86400.0
@@ -106,3 +106,28 @@ def test_a_bin_that_is_made_longer_waits_no_more_than_its_new_time() -> None:
     noted = Unconfirmed(up_seconds=50 * week).binning(1000.0, week).passed(0.0, month)
     assert noted.passed(month - 1, month).slots
     assert not noted.passed(month * 9 / 8, month).slots
+
+
+@pytest.mark.parametrize(
+    ("days", "ripe"),
+    [
+        ([50], None),
+        ([50, 51], 43),
+        ([50, 51, 51.5], 43),
+        ([50, 400], 43),
+        ([50, 400, 400.5], 43),
+        ([50, 400, 51], 44),
+        ([50, 400, 51, 52], 44),
+        ([50, 400, 401], 393),
+        ([50, 49.5, 50.5, 51.5], 43.5),  # the time zone was corrected
+        ([50, -400, -399, 51, 52], None),
+        ([50, -400, 51, 56, 57], None),
+        ([50, -400, 51, 58, 59], 51),
+    ],
+)
+def test_without_another_clock_a_time_counts_once_the_next_daily_collection_has_seen_it_pass(days, ripe) -> None:
+    history = ClockHistory()
+    for day in days:
+        history = history.seen(NOW + day * DAY)
+    found = history.ripe(NOW + days[-1] * DAY, WEEK)
+    assert found < 0 if ripe is None else found == NOW + ripe * DAY

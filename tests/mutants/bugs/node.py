@@ -116,11 +116,11 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/store/refill.py",
             """
-        if await self._is_due():
+        if await self.is_due():
             await self._refill()
 """,
             """
-        await self._is_due()
+        await self.is_due()
 """,
         ),
         needs=any_of(Befalls.LOST_STORE),

@@ -207,6 +207,7 @@ async def _settled(link: HomeLink, facts: Greeted, settle: float) -> Greeted:
 async def _serve_until(home: Home, workers: ThreadWorkers, done: asyncio.Event, *, read_only: bool = False) -> None:
     """Run the home's node until `done`, and until the programs that joined it ask nothing for a moment.
 
+    Before it ends, the node does the maintenance that is due.
     While another program is the node, wait for its end, and take over: that one may be killed at any moment.
     """
     while not done.is_set():
@@ -218,6 +219,7 @@ async def _serve_until(home: Home, workers: ThreadWorkers, done: asyncio.Event, 
                 async with asyncio.TaskGroup() as group:
                     running = group.create_task(node.run())
                     await done.wait()
+                    await node.maintain()
                     await node.wait_unused()
                     running.cancel()
                 return

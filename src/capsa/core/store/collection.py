@@ -2,7 +2,9 @@
 
 Deletion is final, and clocks can be wrong by years. So this node's clock is compared with those of other owners before
 each step. If no other owner's node can confirm it, blocks that were ever retained stay, and the days in the bin are
-counted in time that this node was running.
+counted in time that this node was running (`Unconfirmed`). In a network without other owners, a node may run only for
+the seconds of a command. There, the days also count once two collections have seen them pass (`ClockHistory`), as they
+do on a target.
 """
 
 from __future__ import annotations
@@ -23,7 +25,11 @@ CONFIRMING_OWNERS: Final = 3
 SKEW_SECONDS_MAX: Final = 3600.0
 FRESH_SECONDS: Final = 600.0
 """Older readings of a clock do not count."""
+UPKEEP_SECONDS: Final = 20 * 3600
+"""Between two rounds of daily work. A nightly backup does one, also if it begins a little early."""
 
+_SETBACK_SECONDS_MAX: Final = 86400
+"""A clock may be put back by this much without consequences, as when a wrong time zone is corrected."""
 _SLOTS_IN_A_BIN: Final = 8
 _SLOTS_MAX: Final = 64
 
@@ -63,6 +69,46 @@ def compute_allowance(observations: Iterable[Observation], *, owners: int) -> Al
         return Allowance.NOTHING
     agrees = max(abs(median_low(voices)), abs(median_high(voices))) <= SKEW_SECONDS_MAX
     return Allowance.ALL if agrees else Allowance.NOTHING
+
+
+def is_upkeep_due(now: float, last: float) -> bool:
+    """Whether daily work that was `last` done at a Unix time is due, which it also is if the clock was put back."""
+    return not 0 <= now - last < UPKEEP_SECONDS
+
+
+def ripe_before(now: float, last_upkeep: float, bin_seconds: float) -> float:
+    """Return the Unix time before which a block must have come into the bin to be deleted.
+
+    The time counts only as far as the upkeep before this one saw it pass, so a clock that jumps once deletes nothing.
+    """
+    return min(now, last_upkeep) - bin_seconds
+
+
+class ClockHistory(Struct, frozen=True, array_like=True):
+    """What a clock that nobody can confirm showed at the last daily collections, in Unix times; 0 stands for never."""
+
+    previous: int = 0
+    """The time of the collection before the last one."""
+    last: int = 0
+    """The time of the last collection. Further collections within `UPKEEP_SECONDS` count as the same one."""
+    fell_from: int = 0
+    """The latest time from which the clock has jumped back."""
+
+    def seen(self, now: float) -> ClockHistory:
+        """Return the history with a collection at `now`."""
+        if not is_upkeep_due(now, self.last):
+            return self
+        has_fallen = self.last - now > _SETBACK_SECONDS_MAX
+        return ClockHistory(self.last, int(now), max(self.fell_from, self.last if has_fallen else 0))
+
+    def ripe(self, now: float, bin_seconds: float) -> float:
+        """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`.
+
+        Blocks that went to the bin while the clock was behind seem older than they are once it is corrected. So after
+        the clock has returned to the time from which it fell, nothing is ripe for one period.
+        """
+        ripe = ripe_before(now, self.previous, bin_seconds)
+        return -1.0 if ripe < self.fell_from <= ripe + bin_seconds else ripe
 
 
 _Slots: TypeAlias = Annotated[tuple[tuple[int, int], ...], Meta(max_length=_SLOTS_MAX)]

@@ -95,6 +95,8 @@ class CommandHandlers(Component):
         self._peers = peers
         self._fetcher = replication.fetcher
         self._pacer = FetchPacer()
+        self.was_asked_to_change = False
+        """Whether a command has stored, claimed, released or named anything since the node started."""
         self._catalog = CatalogHandlers(context, peers, replication)
         self._puts = PutHandlers(context, peers, replication, maintenance)
         self._departure = DepartureHandlers(context, peers, replication)
@@ -145,6 +147,7 @@ class CommandHandlers(Component):
                     "The data directory's disk is mounted read-only: files can be listed and read, but not stored.",
                     "Mount it for writing again. The system log shows whether the disk failed.",
                 )
+            self.was_asked_to_change = True
         return await handler(session, message, payload)
 
     def closed(self, session: Session) -> None:

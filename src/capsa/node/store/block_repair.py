@@ -49,7 +49,7 @@ class BlockRepairer(Component):
         self._node_pause = node_pause
         self._wanted = wanted
         self._worker = PeriodicWorker(
-            self._mend, pause=self._timing.mend, log=_log, failure="repair of damaged blocks postponed"
+            self.mend, pause=self._timing.mend, log=_log, failure="repair of damaged blocks postponed"
         )
         self._known = 0
         self._pauses: dict[BlockId, _Pause] = {}
@@ -62,7 +62,8 @@ class BlockRepairer(Component):
         """Repair until cancelled."""
         await self._worker.run()
 
-    async def _mend(self) -> None:
+    async def mend(self) -> None:
+        """Try once to replace each damaged block."""
         damaged = await self._wanted((await self._store.damaged())[:_AT_ONCE_MAX])
         if len(damaged) > self._known:
             _log.warning("%d blocks on this disk are damaged: this node asks other holders for them", len(damaged))

@@ -18,7 +18,7 @@ from capsa.core.control import commands as c
 from capsa.core.copies.cutoff import find_vanished
 from capsa.core.encoding import decode
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.store.collection import Allowance, Unconfirmed
+from capsa.core.store.collection import Allowance, ClockHistory, Unconfirmed
 from capsa.errors import CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -43,6 +43,8 @@ _IN_VAIN_MAX: Final = 3
 _ACTIVE_MANY: Final = 8192
 _UNCONFIRMED: Final = "unconfirmed binning"
 _UNCONFIRMED_SIZE_MAX: Final = 4096
+_CLOCK_HISTORY: Final = "clock history"
+_CLOCK_HISTORY_SIZE_MAX: Final = 256
 
 _log = logging.getLogger(__name__)
 
@@ -100,7 +102,7 @@ class Collector(Component):
         self._active = active
         self._former_members = former_members
         self._collecting = asyncio.Lock()
-        self._compactor = PeriodicWorker(self._compact_all, pause=None, log=_log, failure="compaction postponed")
+        self._compactor = PeriodicWorker(self.compact_all, pause=None, log=_log, failure="compaction postponed")
         self._compacting = asyncio.Lock()
         self._unconfirmed: Unconfirmed | None = None
         self._hindered_by = ""
@@ -134,8 +136,11 @@ class Collector(Component):
         self._storage.released.clear()
         return True
 
-    async def collect(self, *, discarding: bool) -> None:
-        """Run once, if allowed: discard what lay in the bin long enough, and bin what no claim keeps."""
+    async def collect(self, *, discarding: bool) -> bool:
+        """Run once, if allowed: discard what lay in the bin long enough, and bin what no claim keeps.
+
+        Returns False if that was not allowed, or has failed.
+        """
         try:
             await self._clocks.ask()
             reason = await self.hindrance()
@@ -143,8 +148,9 @@ class Collector(Component):
                 _log.info("garbage collection postponed: %s", reason)
             self._hindered_by = reason
             if reason:
-                return
+                return False
             async with self._collecting:
+                await self._note_clock()
                 if discarding and (blocks := await self._discard_ripe()):  # first: the bin takes room
                     _log.info("%d unclaimed blocks were deleted", blocks)
                     await self._storage.guests.measure()
@@ -155,6 +161,8 @@ class Collector(Component):
                     await self._thin_old_heads()
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
+            return False
+        return True
 
     async def hindrance(self) -> str:
         """Return why nothing may be collected now; empty if it may."""
@@ -178,16 +186,15 @@ class Collector(Component):
         await self._count_time()
 
         async def find(now: float, retained: bool) -> list[BlockId]:
-            before = (await self._recalled()).ripe(now, self._timing.bin)
-            return await self._store.binned(before, retained=retained)
+            return await self._store.binned(await self._ripe(now), retained=retained)
 
         return await self._each(find, self._discard, self._clocks.allowance)
 
     async def _thin_old_heads(self) -> None:
-        unconfirmed, now = await self._recalled(), self._clock.now()
+        ripe = await self._ripe(now := self._clock.now())
         if (allowed := self._clocks.allowance(now)) is not Allowance.NOTHING:
-            # A clock that no other confirms may have jumped: heads get twice the time by it.
-            ripe = unconfirmed.ripe(now, self._timing.bin) if allowed is Allowance.ALL else now - 2 * self._timing.bin
+            if allowed is not Allowance.ALL:  # a clock that no other confirms may have jumped
+                ripe = min(ripe, now - 2 * self._timing.bin)
             await self._on_disk(self._state.old_heads.thin, now, ripe)
 
     async def _each(self, find: _Find, do: _Do, allow: Callable[[float], Allowance], until: float = math.inf) -> int:
@@ -228,6 +235,26 @@ class Collector(Component):
         await self._store.discard(blocks, now)
 
     # --- binning at times that no other node confirmed
+
+    async def _ripe(self, now: float) -> float:
+        """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`."""
+        ripe = (await self._recalled()).ripe(now, self._timing.bin)
+        if self._has_other_owners():
+            return ripe
+        return max(ripe, (await self._clock_history()).ripe(now, self._timing.bin))
+
+    def _has_other_owners(self) -> bool:
+        """Whether the network has a node that could confirm this clock, however long that node has been offline."""
+        return any(self._members.roster.owner_of(node) != self._config.owner for node in self._members.others())
+
+    async def _note_clock(self) -> None:
+        if not self._has_other_owners():
+            before = await self._clock_history()
+            if (after := before.seen(self._clock.now())) != before:
+                await self._save_value(_CLOCK_HISTORY, after)
+
+    async def _clock_history(self) -> ClockHistory:
+        return await self._load_value(_CLOCK_HISTORY, ClockHistory, size_max=_CLOCK_HISTORY_SIZE_MAX) or ClockHistory()
 
     async def _count_time(self) -> None:
         """Note durably how much time passed here, where something depends on it."""
@@ -278,7 +305,8 @@ class Collector(Component):
 
     # --- giving the disk back
 
-    async def _compact_all(self) -> None:
+    async def compact_all(self) -> None:
+        """Compact all segments that are worth it. If this is cancelled, the next call continues."""
         while await self._compact():
             pass
 

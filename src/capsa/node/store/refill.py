@@ -100,7 +100,7 @@ class Refiller(Component):
     async def _refill_if_due(self) -> None:
         self._worker.pause = self._timing.replicate  # should this fail
         await self._look_over()
-        if await self._is_due():
+        if await self.is_due():
             await self._refill()
         self._worker.pause = self._timing.mend
 
@@ -133,7 +133,8 @@ class Refiller(Component):
             if self._placement.should_hold(node, block, rule.wanted(item.copies), part.home)
         ]
 
-    async def _is_due(self) -> bool:
+    async def is_due(self) -> bool:
+        """Whether the store may lack claims or blocks that the other nodes should be asked for."""
         stats = await self._store.stats()
         if not self._opened and not stats.blocks:
             return True

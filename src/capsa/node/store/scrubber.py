@@ -56,6 +56,14 @@ class Scrubber(Component):
         await asyncio.sleep(min(FIRST_SECONDS, self._timing.scrub))
         await self._worker.run(at_once=True)
 
+    async def scrub_until(self, until: float) -> None:
+        """Read without pauses until no pass is due, or until the loop's time `until`."""
+        while loop_time() < until:
+            await self._go_on()
+            if not (await self.progress()).under_way:
+                return
+        await self._note(await self.progress())
+
     async def _step(self) -> None:
         self._worker.pause = _FAILED_SECONDS  # unless the step succeeds
         self._worker.pause = await self._go_on()
