@@ -20,6 +20,7 @@ COMMITS: Final = {
     "0.1.0": "d1cf689efe743c817e4d07e23fdfde595b16aaf4",
     "0.2.0": "7a2149c98f02f2db0c9919503f7859ee7e592667",
     "0.3.0": "db8906df2965cd275ea4639ac234c35d32f55b3e",
+    "0.4.0": "1e13d71b042743c68d73561f6c5a86283b9136bc",
 }
 """The releases: every later capsa opens their homes, and works in one network with their nodes."""
 FIRST: Final = "0.1.0"

@@ -16,6 +16,14 @@ LAPTOP, DESKTOP, BEN = "laptop", "desktop", "ben"
 CLOUD, BUCKET = "cloud", "bucket"
 """A home in a network of its own whose store is a bucket, and the folder with that bucket's objects."""
 
+TARGETS: Final = Path(__file__).with_name("targets")
+RELEASES_WITH_TARGETS: Final = sorted(path.stem for path in TARGETS.glob("*.json"))
+SHARED, SOLE = "shared", "sole"
+"""The target of the laptop and the desktop, and the target that has the only copy of the netbook's files."""
+NETBOOK: Final = "netbook"
+FOLDERS: Final = {LAPTOP: "letters", DESKTOP: "music", NETBOOK: "scans"}
+"""The folder that each computer has backed up to its target."""
+
 
 def manifest(release: str) -> dict[str, Any]:
     """Return what must come out of a release's homes (`tests.releases.add` says what that is)."""

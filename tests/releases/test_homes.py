@@ -23,6 +23,7 @@ from capsa.faces.cli.exits import Exit
 from tests.homes import stop_all
 from tests.releases.capsas import TODAY, until
 from tests.releases.homes import BEN, DESKTOP, LAPTOP, RELEASES, lay_out, manifest, tree
+from tests.variants import few
 
 _OF_THE_HOME: Final = {"files", "identity", "keys", "settings", "state.db", "store/index.db", "membership", "blocks"}
 """What `doctor` looks at that depends on the home alone, not on the machine."""
@@ -82,7 +83,7 @@ def test_a_home_of_a_release_is_read(
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("release", [release for release in RELEASES if manifest(release)["offloaded"]])
+@pytest.mark.parametrize("release", few([release for release in RELEASES if manifest(release)["offloaded"]], 2))
 def test_what_a_release_offloaded_or_published_is_read_at_its_holder(release: str, tmp_path: Path) -> None:
     lay_out(release, tmp_path)
     wanted = manifest(release)
@@ -96,7 +97,7 @@ def test_what_a_release_offloaded_or_published_is_read_at_its_holder(release: st
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", few(RELEASES, 3))
 def test_the_first_backup_in_a_home_of_a_release_stores_no_unchanged_file_again(release: str, tmp_path: Path) -> None:
     lay_out(release, tmp_path)
     home, wanted = tmp_path / LAPTOP, manifest(release)

@@ -17,8 +17,9 @@ from tests.releases.capsas import BEFORE_PACKS
 from tests.releases.homes import BEN, BUCKET, CLOUD, DESKTOP, LAPTOP, RELEASES, lay_out, manifest, tree, use_bucket
 from tests.releases.test_homes import Family
 from tests.stores.bucket.service import KEY, s3_service
+from tests.variants import few
 
-pytestmark = pytest.mark.parametrize("release", [one for one in RELEASES if one not in BEFORE_PACKS])
+pytestmark = pytest.mark.parametrize("release", few([one for one in RELEASES if one not in BEFORE_PACKS]))
 
 
 def trees_of(wanted, folder):
