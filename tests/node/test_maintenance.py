@@ -126,6 +126,6 @@ def test_a_command_finds_rot_in_the_local_copy(laptop):
     with path.open("r+b") as file:
         file.seek(len(FILM) // 2)
         file.write(b"rot" * 10)
-    before = laptop.on(31, "status").last["health"]
+    assert laptop.on(31, "status").last["damaged"] == 0
     laptop.on(31, "put", laptop.docs / "note 0", "--as", "note")
-    assert run(laptop.home, "status").last["health"] != before
+    assert run(laptop.home, "status").last["damaged"] == 1
