@@ -22,8 +22,9 @@ from capsa.core.text.quantities import count_of, show_age
 from capsa.core.text.times import rfc3339
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import list_states, read_descriptor, read_newest_state
+from capsa.stores.targets.contents import read_descriptor
 from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.states import list_states
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +77,12 @@ async def find_target_source(
             "give that folder instead.",
         )
     requests = Requests(places.open(address, descriptor.folder), SystemClock(), SystemEntropy())
-    if not (states := await list_states(requests)):
+    listing = await list_states(requests, state_key(keys))
+    if not listing.authentic and not listing.doubtful:
         raise NotFoundError(
             "No backup to this target was ever finished.", "Recover from another target, or from a member."
         )
-    for names in sorted(states.values(), key=lambda names: -names[-1].time):
-        if newest := await read_newest_state(requests, names, state_key(keys)):
-            state = newest[1]
-            return TargetSource(address, make_card(decode_signed(state.founding), state.secrets[0], ()), progress)
+    if listing.newest:
+        state = max(listing.newest, key=lambda one: one.name.time).state
+        return TargetSource(address, make_card(decode_signed(state.founding), state.secrets[0], ()), progress)
     raise IntegrityError("All states on this target are damaged.", "Recover from another target, or from a member.")

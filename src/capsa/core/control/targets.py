@@ -10,6 +10,7 @@ from msgspec import Meta, Struct
 from capsa.core.messages import Blob, Blobs, Claim16, Claims16, Count, Id, Message, Text
 
 TARGETS_MAX: Final = 32
+SKIPPED_MAX: Final = 16
 SnapshotIds = Annotated[tuple[Text, ...], Meta(max_length=1024)]
 _Path = Annotated[bytes, Meta(max_length=4096)]
 
@@ -164,6 +165,14 @@ class TargetWork(Message, array_like=True, frozen=True):
     """As in `TargetLine`."""
     lacks_claims: bool = False
     """Whether `lacking` only stands for files of revoked computers whose claims this computer does not know."""
+    skipped: Annotated[tuple[Text, ...], Meta(max_length=SKIPPED_MAX)] = ()
+    """The first files that were skipped as damaged, unreadable or not authentic, by their paths below its id."""
+    skipped_count: Count = 0
+    """How many files were skipped, wholly or in part."""
+    may_lack_newer: bool = False
+    """Whether one of the skipped files may be a newer state than those that a recovery has taken in."""
+    unreadable: Count = 0
+    """How many blocks and claim parts an import wanted, but found damaged or missing on the target."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):

@@ -4,5 +4,5 @@
 go. `removals` finds what other computers have removed from the catalog that goes to a target. `record` tells
 the owner's other computers which targets a computer uses.
 
-May use, of the packages beside it: `catalog`, `control`, `files`.
+May use, of the packages beside it: `bucket`, `catalog`, `control`, `files`.
 """

@@ -8,7 +8,7 @@ from typing import Final
 from capsa.core.catalog.old_heads import thin
 from capsa.core.targets.layout import StateName
 
-_SPARE_STATES: Final = 2
+SPARE_STATES: Final = 2
 """The newest states always stay, so that one damaged file does not make the whole target useless."""
 _RESERVE_SIZE_MIN: Final = 32 * 1024
 
@@ -36,7 +36,7 @@ def ripe_before(now: float, last_upkeep: float, bin_days: int) -> float:
 
 def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> list[StateName]:
     """Return which states of one prefix go, given the oldest first. They are thinned as a holder's old heads are."""
-    older = states[:-_SPARE_STATES]
+    older = states[:-SPARE_STATES]
     return [
         state
         for state, after in zip(older, states[1:], strict=False)

@@ -11,13 +11,15 @@ All but the descriptor is below the target's id. So nothing is ever written to a
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Annotated, Final
 
 import msgspec
 from blake3 import blake3
 from msgspec import Meta, Struct
 
+from capsa.core.bucket.objects import parse_name
+from capsa.core.bucket.writers import parse_writer
 from capsa.errors import FormatError, HomeError
 
 FOLDER: Final = "capsa-target"
@@ -35,6 +37,11 @@ README: Final = (
     b"To get the files back, install capsa, run 'capsa recover --from FOLDER', and type the 24 recovery words.\r\n"
 )
 _STATE_NAME: Final = re.compile(rf"{STATES}/([0-9a-f]{{16}})-(\d{{10}})-(\d{{12}})", re.ASCII)
+_NUMBER_MAX: Final = 10**10 - 1
+UNFINISHED: Final = ".part"
+"""How the name of a file ends while it is written."""
+_UNFINISHED_NAME: Final = re.compile(rf"(.+)\.\d+-\d+{re.escape(UNFINISHED)}", re.ASCII)
+_RESERVE_NAME: Final = re.compile(rf"{RESERVE}/(0|[1-9]\d{{0,8}})", re.ASCII)
 _Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 
 
@@ -97,10 +104,46 @@ class StateName(Struct, frozen=True, order=True):
         return f"{STATES}/{self.prefix}-{self.number:010}-{self.time:012}"
 
 
+def parse_state_name(text: str) -> StateName | None:
+    """Return what the name of a state says; None for any other name."""
+    match = _STATE_NAME.fullmatch(text)
+    return StateName(match[1], int(match[2]), int(match[3])) if match else None
+
+
 def parse_state_names(names: Iterable[str]) -> dict[str, list[StateName]]:
     """Return the states of each prefix, the oldest first. Other names are ignored."""
-    matches = filter(None, map(_STATE_NAME.fullmatch, names))
     found: dict[str, list[StateName]] = {}
-    for name in sorted(StateName(match[1], int(match[2]), int(match[3])) for match in matches):
+    for name in sorted(filter(None, map(parse_state_name, names))):
         found.setdefault(name.prefix, []).append(name)
     return found
+
+
+def next_state_name(prefix: str, last: StateName | None, taken: Container[int], now: int) -> StateName:
+    """Return a name that every reader sorts after the `last` authentic state of a prefix.
+
+    Numbers that are `taken` by files directly after it are left out. Such a file may be a state that cannot be read at
+    the moment, which would hide the new one later. A file with any other number has no influence.
+    """
+    number = last.number + 1 if last else 1
+    while number in taken:
+        number += 1
+    if last and number > _NUMBER_MAX:  # no reader would accept a longer number, so the time must order them
+        return StateName(prefix, _NUMBER_MAX, max(now, last.time + 1))
+    return StateName(prefix, number, now)
+
+
+def prefix_of(name: str) -> str | None:
+    """Return the prefix to which a file below a target's id belongs; None if capsa writes no such name there.
+
+    An unfinished file belongs to the same prefix as the file that it was to become.
+    """
+    if unfinished := _UNFINISHED_NAME.fullmatch(name):
+        name = unfinished[1]
+    if state := parse_state_name(name):
+        return state.prefix
+    prefix, _, rest = name.partition("/")
+    try:
+        is_known = parse_name(rest) or _RESERVE_NAME.fullmatch(rest) or parse_writer(rest)
+    except HomeError:  # the marker of a newer capsa
+        return None
+    return prefix if is_known and re.fullmatch("[0-9a-f]{16}", prefix) else None

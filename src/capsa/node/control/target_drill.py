@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control.commands import Done
@@ -15,7 +14,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import fitting_heads
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.site import Site
-from capsa.stores.targets.contents import list_states, read_newest_state
+from capsa.stores.targets.states import list_states
 
 
 class TargetDrillHandlers(Component):
@@ -32,7 +31,9 @@ class TargetDrillHandlers(Component):
         keeper = self._keeper
         address = keeper.site(target).address
         if target not in self._sites:
-            self._sites[target] = Site(self._context, keeper.places, keeper.spawn, target, address, suffix=".drill")
+            self._sites[target] = Site(
+                self._context, keeper.places, keeper.spawn, target, address, keeper.registry.key, suffix=".drill"
+            )
         self._sites[target].move_to(address)
         return self._sites[target]
 
@@ -41,9 +42,8 @@ class TargetDrillHandlers(Component):
         try:
             await site.forget()  # a drill that was interrupted has left its index
             await site.locate()
-            for names in (await list_states(site.requests)).values():
-                if newest := await read_newest_state(site.requests, names, message.key):
-                    came += [Head.parse(signed, self._config.network) for signed in newest[1].heads]
+            for _, state in (await list_states(site.requests, message.key)).newest:
+                came += [Head.parse(signed, self._config.network) for signed in state.heads]
         except CapsaError as error:
             raise UnreachableError(error.message, error.hint) from None
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
@@ -51,7 +51,7 @@ class TargetDrillHandlers(Component):
 
     async def _fetch(self, session: Session, message: h.FetchFromTarget, payload: memoryview) -> Answer:
         try:
-            data = await self._site(message.target).read(BlockId(message.id), short_id(self._config.node))
+            data = await self._site(message.target).read(BlockId(message.id), None)
         except CapsaError as error:
             raise UnreachableError(error.message, error.hint) from None
         if data is None:

@@ -14,8 +14,8 @@ from capsa.core.control.targets import HeldBack
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
 from capsa.core.store.collection import Allowance
-from capsa.core.targets.deletion import binning_time, outdated_states, ripe_before
-from capsa.core.targets.layout import RESERVE, STATES
+from capsa.core.targets.deletion import ripe_before
+from capsa.core.targets.layout import RESERVE, STATES, UNFINISHED, prefix_of
 from capsa.errors import NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -23,8 +23,7 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
-from capsa.stores.targets.contents import list_folder, list_states, read_complete_state, read_newest_state
-from capsa.stores.targets.directory import UNFINISHED
+from capsa.stores.targets.contents import delete_files
 from capsa.stores.targets.reserve import free_reserve
 from capsa.stores.targets.store import TargetStore
 
@@ -54,12 +53,11 @@ class TargetCollector(Component):
 
     async def held_back(self, site: Site, after: bytes) -> HeldBack:
         """Return the next claims whose releases a target has not got, and the catalogs that may still need them."""
-        owner, key = self._config.owner, self._registry.key
+        owner = self._config.owner
         async with self._updater.writing(site, compare=False) as (store, _, states):
             claims = await store.open_claims(owner, after, LIST_MAX)
             released = await self._storage.segments.released(owner, claims) - await self._updater.still_listed()
-        readers = (read_newest_state, read_complete_state) if released else ()
-        found = [one for read in readers if (one := await read(site.requests, states, key))]
+        found = [one for one in (states.newest, await states.last_complete()) if one] if released else []
         catalogs = tuple(dict.fromkeys(state.heads for _, state in found))
         return HeldBack(catalogs, tuple(sorted(released)), claims[-1] if claims else b"")
 
@@ -68,7 +66,7 @@ class TargetCollector(Component):
         if not self._is_safe(progress):
             return
         await site.drop_unwritten()  # or it would take the reserve's space
-        await free_reserve(site.requests, self._updater.prefix_among(await list_states(site.requests)))
+        await free_reserve(site.requests, (await self._updater.own_states(site)).prefix)
         async with self._updater.writing(site, compare=False) as (store, _, states):
             for note in releases:
                 await store.release(note)
@@ -77,7 +75,7 @@ class TargetCollector(Component):
                 # A newer claim, as that of a moved file, may not have reached the target.
                 claimed = {block for block, _ in await self._storage.segments.covering(some, self._config.owner)}
                 if unneeded := [block for block in some if block not in claimed]:
-                    await store.bin(unneeded, binning_time(now, states))
+                    await store.bin(unneeded, await states.binning_time(now))
             with suppress(NoSpaceError):  # what is in its bin already may go all the same
                 await store.flush()
 
@@ -95,17 +93,14 @@ class TargetCollector(Component):
             while blocks := await store.binned(ripe, retained=is_clock_confirmed):
                 if not await self._discard(site, store, blocks):
                     break
-            if states:
-                with suppress(NoSpaceError):
-                    await self._updater.unlist_spent_parts(site, store, states[-1])
+            with suppress(NoSpaceError):
+                await self._updater.unlist_spent_parts(site, store, states)
             while freed := await store.compact():
                 progress.freed += freed
             with suppress(NoSpaceError):  # the spool keeps it for the next update
                 await store.flush()
-            complete = await read_complete_state(site.requests, states, self._registry.key)
-            for name in outdated_states(states, now=now, ripe=ripe):
-                if complete is None or name != complete[0]:
-                    await site.requests.delete(str(name))
+            for name in await states.outdated(now=now, ripe=ripe):
+                await site.requests.delete(str(name))
             await self._delete_unfinished(site, prefix)
             await self._registry.change(site.id, last_collection=int(now), size=await store.size())
         if progress.is_finished:
@@ -126,18 +121,21 @@ class TargetCollector(Component):
     async def _delete_unfinished(self, site: Site, prefix: str) -> None:
         """Delete the files that were being written when the disk was pulled."""
         for folder in (STATES, f"{prefix}/{OBJECTS}", f"{prefix}/{WRITERS}", f"{prefix}/{RESERVE}"):
-            async for name in list_folder(site.requests, folder):
-                if name.endswith(UNFINISHED) and prefix in name.split("-")[0]:
-                    await site.requests.delete(name)
+            await delete_files(
+                site.requests, folder, lambda name: name.endswith(UNFINISHED) and prefix_of(name) == prefix
+            )
 
     async def _delete_unused_prefixes(self, site: Site, used: str, ripe: float) -> None:
         """Delete the other prefixes of this computer and those that it replaces: the one in use has all their data."""
-        states, taken = await list_states(site.requests), self._registry.get(site.id).taken
-        for prefix in sorted(states.keys() & self._updater.own_prefixes() - {used}):
-            if states[prefix][-1].time <= ripe and str(states[prefix][-1]) in taken:
+        if not (others := self._updater.own_prefixes() - {used}):
+            return
+        taken = self._registry.get(site.id).taken
+        for prefix, states in (await site.states(others)).authentic.items():
+            if states.newest is None or states.has_unreadable_newer:  # that state may list data that was not taken in
+                continue
+            if states.newest.name.time <= ripe and str(states.newest.name) in taken:
                 for folder in (OBJECTS, WRITERS, RESERVE):
-                    async for name in list_folder(site.requests, f"{prefix}/{folder}"):
-                        await site.requests.delete(name)
-                for state in states[prefix]:
-                    await site.requests.delete(str(state))
+                    await delete_files(site.requests, f"{prefix}/{folder}")
+                for name in states.up_to_newest():
+                    await site.requests.delete(str(name))
                 await site.forget([prefix])

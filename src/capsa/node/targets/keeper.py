@@ -32,7 +32,7 @@ from capsa.node.targets.site import Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Places, list_states, read_complete_state, read_descriptor, repair_descriptor
+from capsa.stores.targets.contents import Places, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError
 
 LOOK_SECONDS: Final = 15.0
@@ -97,7 +97,9 @@ class TargetKeeper(Component, TaskOwner):
         """Return the way to a target; `NotFoundError` if this computer has no such one."""
         record = self.registry.get(target)
         if target not in self._sites:
-            self._sites[target] = Site(self._context, self.places, self.spawn, target, record.address)
+            self._sites[target] = Site(
+                self._context, self.places, self.spawn, target, record.address, self.registry.key
+            )
         return self._sites[target]
 
     # --- how they are
@@ -247,10 +249,10 @@ class TargetKeeper(Component, TaskOwner):
         for site in map(self.site, list(self.registry.records)):
             with suppress(CapsaError):
                 await site.locate()
-                for names in (await list_states(site.requests)).values():
-                    found = await read_complete_state(site.requests, names, self.registry.key)
-                    if found and found[0] != names[-1] and found[0].time < before:
-                        heads += [Head.parse(signed, self._config.network) for signed in found[1].heads]
+                for states in (await site.states()).authentic.values():
+                    found = await states.last_complete()
+                    if found and found != states.newest and found.name.time < before:
+                        heads += [Head.parse(signed, self._config.network) for signed in found.state.heads]
         return heads
 
     async def _note_failure(self, target: str, failure: str) -> None:
@@ -280,7 +282,7 @@ class TargetKeeper(Component, TaskOwner):
             raise NotFoundError(
                 "This is a target of this computer.", "Import it on the computer of a member who is to hold copies."
             )
-        site = Site(self._context, self.places, self.spawn, descriptor.id, address)
+        site = Site(self._context, self.places, self.spawn, descriptor.id, address, b"")
         await self._seeder.seed(site, descriptor, progress)
 
     # --- catching up

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from capsa.core.control.targets import TargetWork
+from capsa.core.control.targets import SKIPPED_MAX, TargetWork
 from capsa.core.ids import BlockId, NodeId
 
 
@@ -29,6 +29,10 @@ class Progress(Struct):
     """Whether an update has left nothing out."""
     was_ahead: bool = False
     """Whether the target had a state that this computer did not know."""
+    skipped: set[str] = set()
+    """The paths of all skipped files; `TargetWork` has only the first ones."""
+    may_lack_newer: bool = False
+    unreadable: int = 0
 
     def report(self, *, is_done: bool) -> TargetWork:
         return TargetWork(
@@ -43,4 +47,8 @@ class Progress(Struct):
             self.complete_as_of,
             self.may_lack_inherited,
             self.lacks_claims,
+            tuple(sorted(self.skipped)[:SKIPPED_MAX]),
+            len(self.skipped),
+            self.may_lack_newer,
+            self.unreadable,
         )

@@ -17,7 +17,6 @@ from capsa.core.claims import ClaimPart, ReleaseNote, is_page_claim
 from capsa.core.control.targets import DeviceMark
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, block_id
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Sync
-from capsa.core.targets.layout import StateName
 from capsa.core.targets.state import TargetState
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.context import Component, NodeContext
@@ -27,7 +26,7 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
-from capsa.stores.targets.contents import list_states, read_complete_state, read_newest_state, read_state
+from capsa.stores.targets.states import States
 
 
 class StoreWithReleases(BlockStore, Protocol):
@@ -84,8 +83,10 @@ class TargetRecovery(Component):
 
     async def recover(self, site: Site, progress: Progress) -> None:
         """Take in the stores of all computers on a target. Nothing is written there."""
-        heads = list[Head]()
-        for prefix, states in (await list_states(site.requests)).items():
+        heads, listing = list[Head](), await site.states()
+        progress.skipped.update(map(str, listing.rejected_newer))
+        progress.may_lack_newer = bool(listing.rejected_newer)
+        for prefix, states in listing.authentic.items():
             async with site.using(prefix) as store:
                 await store.compare()
                 heads += await self.take_in(site, store, states, progress)
@@ -96,22 +97,21 @@ class TargetRecovery(Component):
                 site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
             )
 
-    async def take_in(
-        self, site: Site, store: StoreWithReleases, states: Sequence[StateName], progress: Progress
-    ) -> list[Head]:
+    async def take_in(self, site: Site, store: StoreWithReleases, states: States, progress: Progress) -> list[Head]:
         """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
-        if (newest := await read_newest_state(site.requests, states, self._registry.key)) is None:
+        if states.newest is None:
             return []
-        name, state = newest
+        name, state = states.newest
         await self._take_releases(state.releases)
         omitted = {claim for one in state.omitted for claim in one.claims}
         await self.take_claims(store, state.parts, progress, target=site.id, omitted=omitted)
-        await self._take_old_heads(site, [one for one in states if one <= name])
+        await self._take_old_heads(states)
+        progress.skipped.update(map(str, states.rejected))
         await self.learn(state)
         progress.as_of = max(progress.as_of, name.time)
         progress.unasked.update(state.unasked)
-        if state.incomplete and (complete := await read_complete_state(site.requests, states, self._registry.key)):
-            progress.complete_as_of = min(progress.complete_as_of or complete[0].time, complete[0].time)
+        if state.incomplete and (complete := await states.last_complete()):
+            progress.complete_as_of = min(progress.complete_as_of or complete.name.time, complete.name.time)
         return [Head.parse(signed, self._config.network) for signed in state.heads]
 
     async def _take_releases(self, releases: Sequence[bytes]) -> None:
@@ -127,14 +127,13 @@ class TargetRecovery(Component):
             self._gossiper.await_new_members()
         await self._secrets.keep(state.secrets)
 
-    async def _take_old_heads(self, site: Site, states: Sequence[StateName]) -> None:
+    async def _take_old_heads(self, states: States) -> None:
         """Note when each head was on the target, for `bin restore --at`. A computer with its own record needs none."""
         old_heads = self._state.old_heads
-        for name in states:
-            if state := await read_state(site.requests, name, self._registry.key):
-                heads = [Head.parse(signed, self._config.network) for signed in state.heads]
-                heads = [head for head in heads if head.sequence > self._members.floor(head.device)]
-                await self._on_disk(self._state.database.write, partial(old_heads.add, heads, name.time))
+        async for name, state in states.oldest_first():
+            heads = [Head.parse(signed, self._config.network) for signed in state.heads]
+            heads = [head for head in heads if head.sequence > self._members.floor(head.device)]
+            await self._on_disk(self._state.database.write, partial(old_heads.add, heads, name.time))
 
     async def take_claims(
         self,

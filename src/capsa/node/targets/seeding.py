@@ -7,6 +7,7 @@ the owner's limit applies. When the owner's node later asks for a receipt, it se
 from __future__ import annotations
 
 from capsa.core.batches import batched
+from capsa.core.bucket.objects import OBJECTS
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import OwnerId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
@@ -19,7 +20,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks, read_blocks
 from capsa.node.targets.site import Site
-from capsa.stores.targets.contents import list_states
+from capsa.stores.targets.states import list_unauthenticated_prefixes
 from capsa.stores.targets.store import TargetStore
 
 
@@ -40,10 +41,14 @@ class Seeder(Component):
         """Import a target; nothing is written there. `progress` counts the blocks for which there is no room."""
         owner = self._check(descriptor)
         try:
-            for prefix in await list_states(site.requests):
+            # Without the key, any prefix may be made up. So only one store is open at a time, and no empty one.
+            for prefix in await list_unauthenticated_prefixes(site.requests):
+                if not await site.requests.page(f"{prefix}/{OBJECTS}"):
+                    continue
                 async with site.using(prefix) as store:
                     for digest in await store.parts(owner):
                         await self._take(store, digest, owner, progress)
+                await site.forget([prefix])
         finally:
             await site.forget()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Container, Coroutine, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
@@ -20,8 +20,9 @@ from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Places, Subfolder, list_states, read_descriptor
+from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.states import StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
@@ -47,11 +48,19 @@ class _OpenStore(Struct):
 class Site(Component):
     """One target. `spawn` starts a task that ends with the node at the latest.
 
+    `key` is the owner's `state_key`; it is empty for the target of another member.
     A site with a `suffix` keeps indexes of its own, in a folder whose name ends so.
     """
 
     def __init__(
-        self, context: NodeContext, places: Places, spawn: Spawn, target: str, address: TargetAddress, suffix: str = ""
+        self,
+        context: NodeContext,
+        places: Places,
+        spawn: Spawn,
+        target: str,
+        address: TargetAddress,
+        key: bytes,
+        suffix: str = "",
     ) -> None:
         super().__init__(context)
         self.id = target
@@ -68,6 +77,7 @@ class Site(Component):
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
+        self._key = key
         self._places = places
         self._spawn = spawn
         self._open: dict[str, _OpenStore] = {}
@@ -75,11 +85,16 @@ class Site(Component):
         self._unused = asyncio.Event()
         self._absent_until = -math.inf
         self._prefixes: Sequence[str] | None = None
+        """The prefixes that readers search; None until the states were listed."""
 
     @property
     def requests(self) -> Requests:
         """Return the way to its states and stores."""
         return Requests(self._places.open(self.address, f"{FOLDER}/{self.id}"), self._clock, self._entropy)
+
+    async def states(self, among: Container[str] | None = None) -> StateListing:
+        """List and authenticate its states now: those of all prefixes, or of the prefixes `among` some."""
+        return await list_states(self.requests, self._key, among)
 
     async def locate(self) -> Descriptor:
         """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read."""
@@ -228,8 +243,12 @@ class Site(Component):
 
     # --- reading
 
-    async def read(self, block: BlockId, own_prefix: str) -> Buffer | None:
-        """Return a block from the store of any computer; None if none has it intact. Raises `BucketError`."""
+    async def read(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
+        """Return a block from the store of any computer; None if none has it intact. Raises `BucketError`.
+
+        With `own_prefix`, this computer's own knowledge counts besides the authentic states: its store may have blocks
+        before its first state, and a store that it has used before keeps its blocks if all its states are damaged.
+        """
         if not self.is_present:
             if loop_time() < self._absent_until:
                 raise AbsentError
@@ -240,10 +259,12 @@ class Site(Component):
             await self.locate()
             return await self._search(block, own_prefix)
 
-    async def _search(self, block: BlockId, own_prefix: str) -> Buffer | None:
+    async def _search(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
         if (prefixes := self._prefixes) is None:
-            prefixes = self._prefixes = list(await list_states(self.requests))
-        for prefix in dict.fromkeys((own_prefix, *prefixes)):
+            listing = await self.states()
+            used = await self._on_disk(self._storage.disk.names, self._folder) if own_prefix else []
+            prefixes = self._prefixes = [*listing.authentic, *(one for one in used if one in listing.doubtful)]
+        for prefix in dict.fromkeys((own_prefix, *prefixes) if own_prefix else prefixes):
             with suppress(NotFoundError):
                 async with self.using(prefix) as store:
                     if block_id(data := await store.get(block)) == block:

@@ -22,8 +22,8 @@ from capsa.core.control.targets import DeviceMark
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
-from capsa.core.targets.deletion import binning_time, reserve_size
-from capsa.core.targets.layout import StateName
+from capsa.core.targets.deletion import reserve_size
+from capsa.core.targets.layout import StateName, parse_state_name
 from capsa.core.targets.state import NONCE_SIZE, OmittedClaims, TargetState, seal_state
 from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.node.blocks.fetcher import NO_CLAIM
@@ -36,8 +36,8 @@ from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blo
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
-from capsa.stores.targets.contents import list_states, read_state
 from capsa.stores.targets.reserve import fill_reserve
+from capsa.stores.targets.states import States
 from capsa.stores.targets.store import TargetStore
 
 UPKEEP_SECONDS: Final = 20 * 3600
@@ -122,22 +122,33 @@ class TargetUpdater(Component):
         """Return the prefixes of this computer and those that it replaces."""
         return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
 
-    def prefix_among(self, prefixes: Collection[str]) -> str:
-        """Return the prefix to write to: that of a computer that this one replaces, so that nothing is copied again."""
-        own = short_id(self._config.node)
-        return min(self.own_prefixes().intersection(prefixes) - {own}, default=own)
+    async def own_states(self, site: Site) -> States:
+        """Return the states of the prefix to write to, which may have none yet.
+
+        That is the prefix of a computer that this one replaces if there is one, so that nothing is copied again. It
+        needs an authentic state, unless this computer has recorded that it wrote the last state there itself.
+        """
+        own, listing = short_id(self._config.node), await site.states(self.own_prefixes())
+        usable, recorded = dict(listing.authentic), self._recorded_state(site)
+        usable |= {
+            prefix: states
+            for prefix, states in listing.doubtful.items()
+            if prefix == own or (recorded and prefix == recorded.prefix)
+        }
+        prefix = min(usable.keys() - {own}, default=own)
+        return usable.get(prefix) or States(site.requests, self._registry.key, prefix, ())
+
+    def _recorded_state(self, site: Site) -> StateName | None:
+        return parse_state_name(self._registry.get(site.id).state)
 
     @asynccontextmanager
-    async def writing(
-        self, site: Site, *, compare: bool = True
-    ) -> AsyncIterator[tuple[TargetStore, str, list[StateName]]]:
+    async def writing(self, site: Site, *, compare: bool = True) -> AsyncIterator[tuple[TargetStore, str, States]]:
         """Yield this computer's store on a target, with its prefix and its states. It can `compare` its index first."""
-        states = await list_states(site.requests)
-        prefix = self.prefix_among(states)
-        async with site.using(prefix, self._members.roster.predecessors(self._config.node)) as store:
+        states = await self.own_states(site)
+        async with site.using(states.prefix, self._members.roster.predecessors(self._config.node)) as store:
             if compare:
                 await store.compare()
-            yield store, prefix, states.get(prefix, [])
+            yield store, states.prefix, states
 
     async def update(self, site: Site, progress: Progress, *, upkeep: bool = False, check: bool = False) -> None:
         """Bring a target up to date, as far as the blocks can be found; `progress` says how many cannot.
@@ -157,16 +168,17 @@ class TargetUpdater(Component):
         revoked, record, now = self._members.revoked_devices(), self._registry.get(site.id), int(self._clock.now())
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
         async with self.writing(site) as (store, prefix, states):
-            newest = await read_state(site.requests, states[-1], self._registry.key) if states else None
-            is_known = newest is not None and (str(states[-1]), newest.digest) == (record.state, record.state_digest)
-            if states and not is_known:  # it may be newer than this computer, as after a disk image was put back
+            name, newest = states.newest or (None, None)
+            progress.skipped.update(map(str, states.rejected_newer))
+            is_known = newest is not None and (str(name), newest.digest) == (record.state, record.state_digest)
+            if newest and not is_known:  # it may be newer than this computer, as after a disk image was put back
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
             await self._take_in_others(site, prefix)
             # Before the parts are listed: this update may miss a claim that is signed again later.
             discoveries = (await self._last_count.recall()).discoveries
             lacked_claims = await self._last_count.lacks_claims()
-            await self._fill_reserve(site, store, prefix, is_first=not states)
+            await self._fill_reserve(site, store, prefix, is_first=newest is None)
             if check:
                 await self.scrub(store, 0, None)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
@@ -192,10 +204,10 @@ class TargetUpdater(Component):
             await self._check_catalog(store, heads)
             await store.flush()
             state = self._state_with(heads, copy, unasked if unproven else ())
-            if newest is not None and newest.digest == state.digest:
-                name = states[-1]
-            else:
-                name = StateName(prefix, states[-1].number + 1 if states else 1, now)
+            following = states.next_name(now, self._recorded_state(site))
+            # A gap before the next number means that a later state is damaged or gone, so a new one must follow it.
+            if not (name and newest and newest.digest == state.digest and following.number <= name.number + 1):
+                name = following
                 await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
             done = partial(
@@ -241,13 +253,15 @@ class TargetUpdater(Component):
 
     async def _take_in_others(self, site: Site, used: str) -> None:
         """Take in the other prefixes of this computer and those that it replaces, so that theirs is copied, too."""
-        for prefix, states in (await list_states(site.requests)).items():
+        if not (others := self.own_prefixes() - {used}):
+            return
+        for prefix, states in (await site.states(others)).authentic.items():
             taken = self._registry.get(site.id).taken
-            if prefix != used and prefix in self.own_prefixes() and str(states[-1]) not in taken:
+            if states.newest and str(states.newest.name) not in taken:
                 async with site.using(prefix) as store:
                     await store.compare()
                     if await self._recovery.take_in(site, store, states, Progress()):
-                        await self._registry.change(site.id, taken=(*taken, str(states[-1])))
+                        await self._registry.change(site.id, taken=(*taken, str(states.newest.name)))
 
     # --- copying
 
@@ -427,12 +441,15 @@ class TargetUpdater(Component):
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
         await site.requests.put(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
 
-    async def unlist_spent_parts(self, site: Site, store: TargetStore, last: StateName) -> None:
-        """Write the `last` state again without the parts that compaction may drop: a recovery would miss them."""
-        state = await read_state(site.requests, last, self._registry.key)
-        if state and (spent := set(await store.spent_parts(state.parts))):
+    async def unlist_spent_parts(self, site: Site, store: TargetStore, states: States) -> None:
+        """Write the newest state again without the parts that compaction may drop: a recovery would miss them."""
+        if states.newest is None:
+            return
+        last, state = states.newest
+        if spent := set(await store.spent_parts(state.parts)):
             state = replace(state, parts=tuple(one for one in state.parts if one not in spent))
-            await self._write_state(site, store, state, name := replace(last, number=last.number + 1))
+            name = states.next_name(last.time, self._recorded_state(site))
+            await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest)
 
     # --- upkeep
@@ -448,13 +465,13 @@ class TargetUpdater(Component):
                 left = left - ended if left & ended else set()
         return list(found)
 
-    async def _release(self, store: TargetStore, releases: Sequence[bytes], states: Sequence[StateName]) -> None:
+    async def _release(self, store: TargetStore, releases: Sequence[bytes], states: States) -> None:
         """Pass on releases, and move what nothing keeps any more into the target's bin."""
         for signed in releases:
             await store.release(ReleaseNote.parse(signed, self._config.network))
         now = self._clock.now()
         while blocks := await store.collectable(now):
-            await store.bin(blocks, binning_time(now, states))
+            await store.bin(blocks, await states.binning_time(now))
         await store.flush()
 
     async def scrub(self, store: TargetStore, position: int, size: int | None) -> int:

@@ -28,6 +28,19 @@ class BucketRefusedError(BucketError):
     """The same, and it is no use to ask again at once."""
 
 
+class UnreadableError(BucketRefusedError):
+    """The medium is there, but cannot deliver some bytes of the range that `Bucket.get` was asked for.
+
+    This is a media error, such as a bad sector. Other ranges of the same object may be readable. A timeout, a refusal,
+    an unplugged disk or an error of a service is never reported with this class.
+    """
+
+    def __init__(
+        self, message: str = "The target has a file that cannot be read.", hint: str = "Its disk may be failing."
+    ) -> None:
+        super().__init__(message, hint)
+
+
 def silence() -> BucketError:
     """Return the error for a time limit that has passed."""
     return BucketError("The bucket does not answer in time.", WAIT_HINT)
@@ -85,6 +98,7 @@ class Bucket(Protocol):
         """Return a range that is not empty, as far as the object has it; None if the bucket has no such object.
 
         Where the object ends before `start`, its size and etag may be given as 0 and empty.
+        Raises `UnreadableError` if a media error affects any byte of the range.
         """
         ...
 

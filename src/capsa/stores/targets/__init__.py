@@ -1,5 +1,6 @@
-"""Targets: `directory` makes a bucket of a folder, `contents` reads and writes a target's descriptor and states, and
-`store` is the store of one computer on it. With `tier`, the home's own store counts blocks that are only on a target.
+"""Targets: `directory` makes a bucket of a folder, `contents` reads and writes a target's descriptor, `states`
+authenticates its states, and `store` is the store of one computer on it. With `tier`, the home's own store counts
+blocks that are only on a target.
 
 May use, of the packages beside it: `bucket`, `recovery`, `tables`, `wrappers`.
 """

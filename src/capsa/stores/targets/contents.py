@@ -1,9 +1,9 @@
-"""Find and create targets, and read and write their states (`capsa.core.targets.layout`)."""
+"""Find and create targets, and list and delete their files (`capsa.core.targets.layout`)."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import Final, Protocol
 
@@ -17,14 +17,11 @@ from capsa.core.targets.layout import (
     DESCRIPTOR_SIZE_MAX,
     README,
     README_NAME,
-    STATES,
     Descriptor,
-    StateName,
-    parse_state_names,
+    prefix_of,
 )
-from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
-from capsa.errors import CapsaError, FormatError, HomeError, IntegrityError
-from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, silence
+from capsa.errors import CapsaError, FormatError, HomeError
+from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, silence
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
 
@@ -32,8 +29,6 @@ _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
 _OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-": "--", "--store ": "the address "}
 """The options of a store in a bucket that errors name, and those of a target in their place."""
-_STATES_MAX: Final = 1_000_000
-_FIRST_READ_SIZE: Final = 1024 * 1024
 
 
 class Borrowed(Struct, frozen=True):
@@ -141,43 +136,8 @@ async def list_folder(requests: Requests, folder: str) -> AsyncIterator[str]:
             yield one.name
 
 
-async def list_states(requests: Requests) -> dict[str, list[StateName]]:
-    """Return the states of each prefix, the oldest first."""
-    names = list[str]()
-    async for name in list_folder(requests, STATES):
-        names.append(name)
-        if len(names) > _STATES_MAX:
-            raise BucketRefusedError(
-                f"The target has too many files in {STATES}/.", "Delete those that capsa did not write."
-            )
-    return parse_state_names(names)
-
-
-async def read_state(requests: Requests, name: StateName, key: bytes) -> TargetState | None:
-    """Return a state; None if it is damaged or gone."""
-    found = await requests.get(str(name), 0, _FIRST_READ_SIZE)
-    if found and _FIRST_READ_SIZE < found[1].size <= STATE_SIZE_MAX:
-        found = await requests.get(str(name), 0, found[1].size)
-    with suppress(IntegrityError):
-        return open_state(found[0], key, name) if found else None
-    return None
-
-
-async def read_complete_state(
-    requests: Requests, names: Sequence[StateName], key: bytes
-) -> tuple[StateName, TargetState] | None:
-    """Return the last of some states that can be read, and for which the target got all blocks."""
-    for name in reversed(names):
-        if (state := await read_state(requests, name, key)) and not state.incomplete:
-            return name, state
-    return None
-
-
-async def read_newest_state(
-    requests: Requests, names: Sequence[StateName], key: bytes
-) -> tuple[StateName, TargetState] | None:
-    """Return the last of some states that can be read."""
-    for name in reversed(names):
-        if state := await read_state(requests, name, key):
-            return name, state
-    return None
+async def delete_files(requests: Requests, folder: str, is_wanted: Callable[[str], bool] = lambda _: True) -> None:
+    """Delete the files of a folder for which `is_wanted` holds. A name that capsa does not write is never deleted."""
+    async for name in list_folder(requests, folder):
+        if prefix_of(name) and is_wanted(name):
+            await requests.delete(name)

@@ -16,6 +16,7 @@ from pathlib import Path
 from threading import BoundedSemaphore, Thread
 from typing import Final, TypeVar
 
+from capsa.core.targets.layout import UNFINISHED as UNFINISHED  # noqa: PLC0414 - for other kinds of drives
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.platform.durable_files import remove_file, replace_file, retry_while_held, sync_file, sync_folder, write_at
 from capsa.platform.files import long_path, open_file
@@ -25,8 +26,6 @@ from capsa.stores.disk import HELD_HINT
 
 R = TypeVar("R")
 
-UNFINISHED: Final = ".part"
-"""How the name of a file ends while it is written."""
 _ABSENT_HINT: Final = "Plug in its disk, or mount its share."
 _THREADS_MAX: Final = 64
 

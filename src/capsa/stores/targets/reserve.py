@@ -8,10 +8,11 @@ from typing import Final
 
 from blake3 import blake3
 
-from capsa.core.targets.layout import RESERVE
+from capsa.core.targets.layout import RESERVE, prefix_of
 from capsa.errors import NoSpaceError
 from capsa.stores.bucket.base import BucketRefusedError
 from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import delete_files
 
 _PIECES: Final = 4
 """The reserve grows once it lacks one of so many pieces."""
@@ -23,7 +24,7 @@ _UPLOAD_RATE_MIN: Final = 50_000
 async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
     """Bring the reserve of a prefix to about `size` bytes, as far as the target takes them."""
     folder, piece_size = f"{prefix}/{RESERVE}", min(_PIECE_SIZE_MAX, size // _PIECES)
-    sizes = {one.name: one.size for one in await requests.page(folder)}
+    sizes = {one.name: one.size for one in await requests.page(folder) if prefix_of(one.name)}
     names = (name for number in count() if (name := f"{folder}/{number}") not in sizes)
     lacking = size - sum(sizes.values())
     with suppress(BucketRefusedError):  # the update reports it, if it has anything to write
@@ -38,5 +39,4 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
 
 async def free_reserve(requests: Requests, prefix: str) -> None:
     """Delete the reserve of a prefix."""
-    for one in await requests.page(f"{prefix}/{RESERVE}"):
-        await requests.delete(one.name)
+    await delete_files(requests, f"{prefix}/{RESERVE}")

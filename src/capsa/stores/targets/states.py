@@ -1,0 +1,198 @@
+"""List and read the states of a target.
+
+Anybody who has had the disk can create a file with the name of a state. Only a state that decrypts under its name
+shows that the owner wrote it, so this module hands out no name as a state before it has authenticated that state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Container, Sequence
+from contextlib import suppress
+from itertools import count, pairwise
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from capsa.core.targets.deletion import SPARE_STATES, binning_time, outdated_states
+from capsa.core.targets.layout import STATES, StateName, next_state_name, parse_state_names
+from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
+from capsa.errors import IntegrityError
+from capsa.stores.bucket.base import BucketRefusedError, UnreadableError
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.contents import list_folder
+
+_STATES_MAX: Final = 1_000_000
+_ATTEMPTS_MAX: Final = 3
+"""How often thinning is decided again without a rejected name, before all states are read."""
+_FIRST_READ_SIZE: Final = 1024 * 1024
+
+
+class AuthenticState(NamedTuple):
+    """A state that the owner has written under this name."""
+
+    name: StateName
+    state: TargetState
+
+
+class States:
+    """The states of one prefix, as they were listed. Older ones are read only when a decision depends on them.
+
+    All methods that read raise `BucketError` if a request fails, because that says nothing about a state.
+    """
+
+    def __init__(self, requests: Requests, key: bytes, prefix: str, names: Sequence[StateName]) -> None:
+        self._requests = requests
+        self._key = key
+        self._names = names
+        self._authentic = set[StateName]()
+        self._rejected = set[StateName]()
+        self._unreadable = set[StateName]()
+        """Those of the rejected names whose files had a read error. They may be intact, and be readable later."""
+        self.prefix = prefix
+        self.newest: AuthenticState | None = None
+        """The last authentic state, or None if the prefix has none."""
+
+    @property
+    def rejected(self) -> list[StateName]:
+        """Return the names that were read so far and are no authentic states: damaged states, or stray files."""
+        return sorted(self._rejected)
+
+    @property
+    def rejected_newer(self) -> list[StateName]:
+        """Return the rejected names that follow the newest state. Each may stand for a later update."""
+        return [name for name in self.rejected if self.newest is None or name > self.newest.name]
+
+    @property
+    def has_unreadable_newer(self) -> bool:
+        """Whether one of the `rejected_newer` names had a read error, and so may still turn out to be authentic."""
+        return not self._unreadable.isdisjoint(self.rejected_newer)
+
+    async def find_newest(self) -> None:
+        """Set `newest`. `list_states` has done this."""
+        for name in reversed(self._names):
+            if state := await self._read(name):
+                self.newest = AuthenticState(name, state)
+                return
+
+    async def oldest_first(self) -> AsyncIterator[AuthenticState]:
+        """Yield all authentic states. This reads every state of the prefix."""
+        for name in self._names:
+            if state := await self._read(name):
+                yield AuthenticState(name, state)
+
+    async def last_complete(self) -> AuthenticState | None:
+        """Return the last authentic state for which the target got all blocks."""
+        for name in reversed(self._names):
+            if (state := await self._read(name)) and not state.incomplete:
+                return AuthenticState(name, state)
+        return None
+
+    async def binning_time(self, now: float) -> float:
+        """Return the Unix time at which the bin's period starts: `now`, unless an authentic state is dated later."""
+        for name in sorted((one for one in self._names if one.time > now), key=lambda one: -one.time):
+            if await self._is_authentic(name):
+                return binning_time(now, [name])
+        return now
+
+    def next_name(self, now: int, recorded: StateName | None) -> StateName:
+        """Return the name for a new state. `recorded` is the last state of this target in this computer's records."""
+        known = [name for name in (recorded, self.newest and self.newest.name) if name and name.prefix == self.prefix]
+        return next_state_name(self.prefix, max(known, default=None), {name.number for name in self._names}, now)
+
+    async def outdated(self, *, now: float, ripe: float) -> list[StateName]:
+        """Return the states that thinning deletes, the oldest first. The last complete state is never among them.
+
+        The result depends only on authentic states: each state that is deleted, the one that replaces it, and the
+        spare ones. A damaged state is deleted once an authentic state that follows it is dated `ripe` or earlier.
+        """
+        complete = await self.last_complete()
+        for attempt in count():
+            names = [name for name in self._names if name not in self._rejected]
+            outdated = set(outdated_states(names, now=now, ripe=ripe))
+            successors = {after for name, after in pairwise(names) if name in outdated}
+            decisive = sorted({*outdated, *successors, *names[-SPARE_STATES:]}) if outdated else []
+            if all([await self._is_authentic(name) for name in decisive]):
+                break
+            if attempt == _ATTEMPTS_MAX:  # or many stray names would each cost a pass over all names
+                for name in names:
+                    await self._is_authentic(name)
+        if ripe_states := [name for name in self._authentic if name.time <= ripe]:
+            last_ripe = max(ripe_states)
+            outdated.update(name for name in self._rejected - self._unreadable if name < last_ripe)
+        return sorted(outdated - {complete.name} if complete else outdated)
+
+    def up_to_newest(self) -> list[StateName]:
+        """Return the names to delete with the whole prefix, the oldest first. Only the last one is authenticated."""
+        return [name for name in self._names if self.newest and name <= self.newest.name]
+
+    async def _is_authentic(self, name: StateName) -> bool:
+        return name in self._authentic or await self._read(name) is not None
+
+    async def _read(self, name: StateName) -> TargetState | None:
+        """Return a state; None if it is not authentic, or was deleted since the listing."""
+        if self.newest and name == self.newest.name:
+            return self.newest.state
+        if name in self._rejected:
+            return None
+        try:
+            found = await self._requests.get(str(name), 0, _FIRST_READ_SIZE)
+            if found and _FIRST_READ_SIZE < found[1].size <= STATE_SIZE_MAX:
+                found = await self._requests.get(str(name), 0, found[1].size)
+        except UnreadableError:
+            self._unreadable.add(name)
+        else:
+            if found is None:
+                self._names = [one for one in self._names if one != name]
+                return None
+            with suppress(IntegrityError):
+                state = open_state(found[0], self._key, name)
+                self._authentic.add(name)
+                return state
+        self._rejected.add(name)
+        return None
+
+
+class StateListing(Struct, frozen=True):
+    """The states of a target, by their prefixes."""
+
+    authentic: dict[str, States]
+    """The prefixes that have an authentic state. Their `newest` is never None."""
+    doubtful: dict[str, States]
+    """The prefixes whose names were all rejected. Nothing shows that the owner has ever written to them."""
+
+    @property
+    def newest(self) -> list[AuthenticState]:
+        """Return the newest state of each prefix that has one."""
+        return [states.newest for states in self.authentic.values() if states.newest]
+
+    @property
+    def rejected_newer(self) -> list[StateName]:
+        """Return `States.rejected_newer` of all prefixes."""
+        return [name for states in (self.authentic | self.doubtful).values() for name in states.rejected_newer]
+
+
+async def list_states(requests: Requests, key: bytes, among: Container[str] | None = None) -> StateListing:
+    """Return the states of all prefixes, or of those `among` some. This reads the newest state of each of them."""
+    listing = StateListing({}, {})
+    for prefix, names in (await _list_names(requests)).items():
+        if among is None or prefix in among:
+            states = States(requests, key, prefix, names)
+            await states.find_newest()
+            (listing.authentic if states.newest else listing.doubtful)[prefix] = states
+    return listing
+
+
+async def list_unauthenticated_prefixes(requests: Requests) -> list[str]:
+    """Return the prefixes that the names of states mention, for a reader without the key. Any may be made up."""
+    return list(await _list_names(requests))
+
+
+async def _list_names(requests: Requests) -> dict[str, list[StateName]]:
+    names = list[str]()
+    async for name in list_folder(requests, STATES):
+        names.append(name)
+        if len(names) > _STATES_MAX:
+            raise BucketRefusedError(
+                f"The target has too many files in {STATES}/.", "Delete those that capsa did not write."
+            )
+    return parse_state_names(names)
