@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import json
+import os
 import random
 import shutil
+import subprocess
+import sys
 import time
 
 import pytest
 
 from capsa import Client
 from capsa.api.runtime import SystemClock
+from capsa.core.control.targets import TargetAddress, TargetLine
+from capsa.core.targets.record import RecordedTarget, TargetsRecord
 from capsa.faces.cli.exits import Exit
 from tests.faces.cli.inprocess import run, run_well
 from tests.releases.capsas import released, unpack
@@ -158,3 +163,15 @@ def test_after_an_upgrade_files_on_an_unplugged_target_are_never_called_lost(fro
     frozen.ask(NETBOOK, *restore)
     assert frozen.ask(NETBOOK, "status").last["reasons"] == []
     frozen.check_snapshots(NETBOOK, [NETBOOK])
+
+
+@pytest.mark.full
+def test_a_release_reads_todays_record_of_targets_on_windows(release, tmp_path):
+    lines = [TargetLine("0123456789abcdef", "USB", TargetAddress(place), 0) for place in (b"E:\\", b"\\\\nas\\share")]
+    record = TargetsRecord(1, bytes(32), 1, tuple(map(RecordedTarget.of, lines)))
+    script = (
+        "import sys; from capsa.core.targets.record import TargetsRecord;"
+        "print(len(TargetsRecord.parse(sys.stdin.buffer.read()).targets))"
+    )
+    environment = {**os.environ, **released(release, tmp_path).environment}
+    assert int(subprocess.check_output([sys.executable, "-c", script], input=record.encode(), env=environment)) == 2

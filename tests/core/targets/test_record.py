@@ -73,3 +73,23 @@ def test_advice_on_a_lost_computer_names_its_replacement_and_has_no_commands_in_
     assert "'capsa recover --replaces aibaeaqcaiba' if this computer replaces it" in advice
     assert plain_advice(advice).endswith("If it is lost, replace it, or remove it under Network.")
     assert plain_advice(advise_on_target(USB)) == "Add it again or forget it under Backups."
+
+
+@pytest.mark.parametrize(
+    ("typed", "recorded"),
+    [("E:\\", "/E:/"), ("E:\\My backups", "/E:/My backups"), ("\\\\nas\\share\\ann", "//nas/share/ann")],
+)
+def test_a_folder_of_windows_is_recorded_with_a_slash_and_shown_as_it_is_typed(typed, recorded):
+    target = RecordedTarget.of(TargetLine(USB.id, "USB", TargetAddress(typed.encode()), 0))
+    assert target.location == recorded
+    for written in (target, replace(target, location=typed)):  # release 0.4.0 wrote the second form
+        first, second = TargetsRecord.parse(replace(RECORD, targets=(written, BUCKET)).encode()).targets
+        assert (first.typed_location, second) == (typed, BUCKET)
+        assert typed in advise_on_target(first)
+
+
+@pytest.mark.parametrize("location", ["sftp://nas/backups", "rclone:drive"])
+def test_a_target_of_an_unknown_kind_is_named_and_hides_no_other(location):
+    record = replace(RECORD, targets=(later := replace(BUCKET, location=location), USB))
+    assert TargetsRecord.parse(record.encode()) == record
+    assert "upgrade capsa" in advise_on_target(later)

@@ -22,5 +22,5 @@ async def list_other_targets(connection: HomeConnection, devices: frozenset[Node
         sentence, advice = f"The target {target.name} of {computer} is no longer updated.", advise_on_target(target)
         if state == "elsewhere":
             sentence, advice = f"{target.name} is a target of {computer}, not of this computer.", ""
-        others.append(OtherTarget(target.id, target.name, target.location, computer, state, sentence, advice))
+        others.append(OtherTarget(target.id, target.name, target.typed_location, computer, state, sentence, advice))
     return tuple(others)

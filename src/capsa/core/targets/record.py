@@ -6,7 +6,9 @@ no computer writes to a place because a record names it.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from pathlib import PureWindowsPath
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
@@ -23,6 +25,10 @@ from capsa.platform.shell import quote_all
 VERSION: Final = 1
 ID_SHOWN: Final = 8
 _Text = Annotated[str, Meta(max_length=4096)]
+_WINDOWS_PATH: Final = re.compile(r"[A-Za-z]:[\\/]|\\\\")
+_RECORDED_WINDOWS_PATH: Final = re.compile(r"/([A-Za-z]:/.*)|(//.*)")
+_OTHER_KIND: Final = re.compile(r"(?!s3://)[a-z][a-z0-9+.-]+:")
+"""The beginning of a location of a kind that a later version may add, such as `sftp://`."""
 
 
 class RecordedTarget(Struct, frozen=True, array_like=True):
@@ -31,18 +37,38 @@ class RecordedTarget(Struct, frozen=True, array_like=True):
     id: Annotated[str, Meta(pattern=r"\A[0-9a-f]{8,64}\Z")]
     name: _Text
     location: _Text
+    """`s3://BUCKET/PREFIX`, or a folder's absolute path, which begins with a slash on all systems.
+
+    `E:\\` is written as `/E:/`, and a share as `//nas/share`, because capsa 0.4.0 rejects the whole record otherwise.
+    That release itself recorded the paths of Windows as they are typed.
+    """
     endpoint: _Text = ""
     region: _Text = ""
 
     @classmethod
     def of(cls, line: TargetLine) -> RecordedTarget:
         address = line.address
-        texts = (line.name, address.location.decode(errors="replace"), address.endpoint, address.region)
+        location = address.location.decode(errors="replace")
+        if _WINDOWS_PATH.match(location):
+            path = PureWindowsPath(location).as_posix()
+            location = path if path.startswith("/") else f"/{path}"
+        texts = (line.name, location, address.endpoint, address.region)
         return cls(line.id, *("".join(one if one.isprintable() else "?" for one in text) for text in texts))
 
     @property
     def is_bucket(self) -> bool:
         return self.location.startswith("s3://")
+
+    @property
+    def typed_location(self) -> str:
+        """Return the location as it is typed on the system that it is from."""
+        match = _RECORDED_WINDOWS_PATH.fullmatch(self.location)
+        return str(PureWindowsPath(match[1] or match[2])) if match else self.location
+
+    @property
+    def is_of_unknown_kind(self) -> bool:
+        """Whether only a later version of capsa can use this target."""
+        return _OTHER_KIND.match(self.location) is not None
 
 
 class TargetsRecord(Struct, frozen=True, array_like=True):
@@ -58,11 +84,12 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
 
     @classmethod
     def parse(cls, content: Buffer) -> TargetsRecord:
-        """Read the content of such a file; raises `FormatError`."""
+        """Read the content of such a file; raises `FormatError`. A target of an unknown kind is no error."""
         record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
         for one in record.targets:
             is_printable = (one.name + one.location + one.endpoint + one.region).isprintable()
-            if not is_printable or not one.location.startswith(("/", "s3://")):
+            is_absolute = one.location.startswith("/") or _WINDOWS_PATH.match(one.location)
+            if not is_printable or not (is_absolute or one.is_bucket or one.is_of_unknown_kind):
                 raise FormatError("A stored list of targets has an invalid name or location.")
         return record
 
@@ -100,12 +127,14 @@ def find_other_targets(
 
 def advise_on_target(target: RecordedTarget) -> str:
     """Say which command continues with a revoked computer's target, and which one forgets it."""
-    words = ["capsa", "target", "add", target.location]
+    words = ["capsa", "target", "add", target.typed_location]
     if target.is_bucket:
         words += ["--endpoint", target.endpoint] * bool(target.endpoint)
         words += ["--region", target.region] * bool(target.region)
         words += ["--credentials", "FILE"]
     first = "run" if target.is_bucket else "plug it in and run"
+    if target.is_of_unknown_kind:
+        first = "upgrade capsa and run"
     # The id, because a new disk of this computer may have the same name.
     forget = f"capsa target remove {target.id[:ID_SHOWN]}"
     return f"To continue with it, {first}: {quote_all(words)} (if it is permanently gone, run: {forget})."
