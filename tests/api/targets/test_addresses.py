@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
+
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.targets.addresses import with_known_service
+from capsa.api.targets.addresses import parse_address, with_known_service
 from capsa.core.control.targets import TargetAddress
 from capsa.errors import UsageError
 
+ID = "0123456789abcdef"
 PLACE = b"s3://backups/ann"
 KNOWN = TargetAddress(PLACE, b"", "https://s3.example.net", "eu", b"/old.key")
 SECOND = TargetAddress(PLACE, b"", "https://s3.example.org", "us", b"/second.key")
@@ -42,3 +46,52 @@ def test_buckets_of_one_name_at_two_services_never_get_each_others_credentials()
     for unclear in (replace(third, endpoint=""), replace(third, credentials=b"")):
         with pytest.raises(UsageError, match="several services"):
             with_known_service(unclear, both)
+
+
+def location_of(place):
+    return os.fsdecode(asyncio.run(parse_address(place, {})).location)
+
+
+def make_target(folder):
+    (folder / "capsa-target").mkdir(parents=True)
+    (folder / "capsa-target" / "target.json").touch()
+
+
+@pytest.mark.parametrize("inside", ["", ID, f"{ID}/states", f"{ID}/capsa-target/..", "mine", "mine/new"])
+def test_a_folder_inside_a_target_stands_for_the_target(tmp_path, inside):
+    make_target(tmp_path)
+    assert location_of(tmp_path / "capsa-target" / inside) == str(tmp_path)
+
+
+def test_a_folder_inside_an_unplugged_target_is_recognised_by_the_id(tmp_path):
+    assert location_of(tmp_path / "capsa-target" / ID / "states") == str(tmp_path)
+
+
+def test_an_ordinary_folder_of_that_name_can_contain_targets(tmp_path):
+    assert location_of(tmp_path / "capsa-target" / "ann") == str(tmp_path / "capsa-target" / "ann")
+
+
+def test_a_target_that_exists_within_another_stays_reachable(tmp_path):
+    make_target(tmp_path)
+    make_target(inner := tmp_path / "capsa-target" / ID)
+    assert location_of(inner) == location_of(inner / "capsa-target" / ID) == str(inner)
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        (f"s3://backups/ann/capsa-target/{ID}", "s3://backups/ann"),
+        (f"s3://backups/capsa-target/{ID}/states/", "s3://backups"),
+        ("s3://backups/capsa-target", "s3://backups/capsa-target"),
+        (f"s3://capsa-target/{ID}", f"s3://capsa-target/{ID}"),
+    ],
+)
+def test_a_prefix_inside_a_target_stands_for_the_target(typed, meant):
+    assert location_of(typed) == meant
+
+
+@pytest.mark.parametrize("inside", [b"/capsa-target", b"/capsa-target/mine"])
+def test_a_prefix_inside_a_known_target_needs_no_id(inside):
+    assert with_known_service(TargetAddress(PLACE + inside), [KNOWN]) == KNOWN
+    inner = replace(SECOND, location=PLACE + inside)
+    assert with_known_service(TargetAddress(PLACE + inside), [KNOWN, inner]) == inner

@@ -16,13 +16,15 @@ from capsa.api.home.bucket_settings import check_endpoint, check_region, check_s
 from capsa.api.home.places import absolute
 from capsa.api.keywords import check_keywords
 from capsa.core.control.targets import TargetAddress
-from capsa.core.targets.layout import FOLDER
+from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, is_target_id
 from capsa.errors import UnreachableError, UsageError
 from capsa.platform.machine.drives import disk_of, mount_of
 from capsa.stores.targets.directory import in_own_thread
 
 _ANSWER_SECONDS: Final = 20.0
 _PATH_SIZE_MAX: Final = 3000
+_PREFIX_PART: Final = 3
+"""The index at which the prefix begins if `s3://BUCKET/PREFIX` is split at its slashes."""
 _URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://|(sftp|rest|rclone|s3|b2|gs|azure|swift):")
 """A URL, or a repository as restic writes it."""
 
@@ -38,24 +40,56 @@ class BucketArguments(TypedDict, total=False):
 
 
 async def parse_address(place: str | os.PathLike[str], service: BucketArguments) -> TargetAddress:
-    """Return the address of a target; raises `UsageError`. A folder need not exist: its disk may be unplugged."""
+    """Return the address of a target; raises `UsageError`. A folder need not exist: its disk may be unplugged.
+
+    A place inside a target stands for that target, so that no target is created within another one.
+    """
     check_keywords(service, BucketArguments.__annotations__)
     text = os.fspath(place)
     if text.strip().lower().startswith("s3://"):
         credentials = os.fsencode(absolute(os.fspath(service["credentials"]))) if service.get("credentials") else b""
         endpoint, region = check_endpoint(service.get("endpoint", "")), check_region(service.get("region", ""))
-        return TargetAddress(check_store(text).encode(), b"", endpoint, region, credentials)
+        return TargetAddress(_enclosing_prefix(check_store(text)).encode(), b"", endpoint, region, credentials)
     if not text or "\0" in text or len(os.fsencode(text)) > _PATH_SIZE_MAX or _URL.match(text):
         raise UsageError("A target is a folder, or s3://BUCKET/PREFIX.", "Mount a share first, and give its folder.")
     if any(service.values()):
         raise UsageError("An endpoint, a region and credentials are only for a target in a bucket.", "Leave them out.")
     try:
         async with asyncio.timeout(_ANSWER_SECONDS):
-            path = await in_own_thread(lambda: Path(os.path.realpath(absolute(text))))
+            path = await in_own_thread(lambda: _enclosing_folder(Path(os.path.realpath(absolute(text)))))
     except TimeoutError:
         raise UnreachableError(f"{text} does not answer.", "Check the share and the network.") from None
-    location = os.fsencode(path.parent if path.name == FOLDER else path)
+    location = os.fsencode(path)
     return TargetAddress(location, mount_of(location))
+
+
+def _enclosing_folder(path: Path) -> Path:
+    """Return the folder of the innermost target that contains a path, or else the path itself.
+
+    Other folders may be called `capsa-target`, too, such as a mount point. A target's own folder is recognised by its
+    descriptor, or by the id that follows in the path, which works also while the disk is unplugged.
+    """
+    if path.name == FOLDER:
+        return path.parent
+    if _has_descriptor(path):
+        return path
+    below = ""
+    for folder in (path, *path.parents):
+        if folder.name.casefold() == FOLDER and (is_target_id(below) or _has_descriptor(folder.parent)):
+            return folder.parent
+        below = folder.name
+    return path
+
+
+def _has_descriptor(folder: Path) -> bool:
+    return any(os.path.lexists(folder / name) for name in (DESCRIPTOR, DESCRIPTOR_COPY))
+
+
+def _enclosing_prefix(store: str) -> str:
+    """Do as `_enclosing_folder` for a bucket, by the id alone: `capsa-target` is also a valid prefix of a target."""
+    parts = store.split("/")
+    inside = [at for at in range(_PREFIX_PART, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
+    return "/".join(parts[: inside[-1]]) if inside else store
 
 
 def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -> TargetAddress:
@@ -65,10 +99,17 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
     only the key's id and a signature that is bound to the host, never the secret key. Dropping the file would not be
     safer, because the key in the environment, which may belong to another provider, would be used in its place.
 
+    A prefix inside a known target stands for that target.
+
     Raises `UsageError` if several services have a known bucket of this name, and it is unclear which one is meant.
     """
-    same_name = [one for one in known if address.is_bucket and one.location == address.location]
-    if not same_name:
+    if not address.is_bucket:
+        return address
+    locations = {one.location for one in known}
+    outer, inside, _ = (address.location + b"/").rpartition(f"/{FOLDER}/".encode())
+    if inside and outer in locations and address.location not in locations:
+        address = replace(address, location=outer)
+    if not (same_name := [one for one in known if one.location == address.location]):
         return address
     if not (address.endpoint or address.region or address.credentials):
         return same_name[0]
