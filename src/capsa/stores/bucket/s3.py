@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import atexit
 import os
 import re
+import time
+import weakref
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlsplit
 
 from capsa.errors import CapsaError, NoSpaceError, UsageError
@@ -34,6 +37,34 @@ _CAUSES: Final = {
     "InvalidListResponse": "its answer is not S3",
     "TimedOut": "the connection timed out",
 }
+_EXIT_POLL_SECONDS: Final = 0.002
+_EXIT_POLLS_MAX: Final = 1000
+_Call = TypeVar("_Call")
+_calls: Final = set[object]()
+"""Weak references to the futures of obstore. Its threads belong to the process, so this set does, too."""
+
+
+def _watched(call: _Call) -> _Call:
+    """Return a future of obstore, which `_wait_for_calls` then knows. Keep no reference to it after awaiting it.
+
+    obstore's functions return such futures, whereas the methods of its stores hide them in coroutines.
+    """
+    _calls.add(weakref.ref(call, _calls.discard))
+    return call
+
+
+@atexit.register
+def _wait_for_calls() -> None:
+    """Delay the interpreter's shutdown, for about two seconds at most, until obstore has let go of all its futures.
+
+    One of obstore's threads enters Python to deliver a result, or to find that its future was cancelled, and may still
+    be there when the program ends. If Python shuts down at that moment, the thread panics or aborts the process.
+    obstore has no way to join its threads, but a thread holds its future until it is done.
+    """
+    for _ in range(_EXIT_POLLS_MAX):
+        if not _calls:
+            return
+        time.sleep(_EXIT_POLL_SECONDS)
 
 
 class S3Bucket:
@@ -63,13 +94,17 @@ class S3Bucket:
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
         with self._asking(writing=True) as client:
-            written = await client.put_async(name, iter(pieces), use_multipart=False)
+            import obstore
+
+            written = await _watched(obstore.put_async(client, name, iter(pieces), use_multipart=False))
         return _etag(written["e_tag"])
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
         with self._asking() as client:
+            import obstore
+
             try:
-                answer = await client.get_async(name, options={"range": (start, stop)})
+                answer = await _watched(obstore.get_async(client, name, options={"range": (start, stop)}))
             except Exception as error:
                 if _find(_CODE, str(error)) == "NoSuchKey":  # a bare 404 may be that of a proxy
                     return None
@@ -77,22 +112,26 @@ class S3Bucket:
                     return b"", ObjectInfo(name, 0, "")
                 raise
             info = _info(answer.meta)
+            data = b""
             # One piece has all of an honest answer, and little more of an endless one.
-            data = await anext(aiter(answer.stream(stop - start + 1)), b"")
+            with suppress(StopAsyncIteration):
+                data = await _watched(anext(aiter(answer.stream(stop - start + 1))))
         if len(data) != min(stop, info.size) - start:
             raise BucketError("The bucket sent an answer of the wrong length.", WAIT_HINT)
         return bytes(data), info
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
-        with self._asking() as client:
-            async for found in client.list(folder, offset=after or None, chunk_size=self.page_size):
-                return [_info(one) for one in found]
+        with self._asking() as client, suppress(StopAsyncIteration):
+            pages = client.list(folder, offset=after or None, chunk_size=self.page_size)
+            return [_info(one) for one in await _watched(anext(aiter(pages)))]
         return []
 
     async def delete(self, name: str) -> None:
         with self._asking() as client:
+            import obstore
+
             try:
-                await client.delete_async(name)
+                await _watched(obstore.delete_async(client, name))
             except FileNotFoundError as error:
                 if _find(_CODE, str(error)) != "NoSuchKey":
                     raise
