@@ -27,6 +27,8 @@ from capsa.api.publications.renewal import renewing
 from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.notes import is_taken, snapshots_turn
+from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.tasks import update_targets
 from capsa.api.thumbnails.update import LOCK, update_thumbnails
 from capsa.core.catalog.branches import writer_of
 from capsa.core.files.names import SEPARATOR
@@ -80,8 +82,19 @@ async def _keep_with_thumbnails(connection: HomeConnection, order: RunOrder) -> 
     began, done = loop_time(), await keep_folder(connection, order)
     if not is_taken(connection.home.root, LOCK):
         with suppress(CapsaError):  # the backup is good without them, and the next run tries again
-            await update_thumbnails(connection, seconds=max(_THUMBNAILS_S, loop_time() - began))
+            await _add_thumbnails(connection, max(_THUMBNAILS_S, loop_time() - began))
     return done
+
+
+async def _add_thumbnails(connection: HomeConnection, seconds: float) -> None:
+    """Store thumbnails after a backup, and copy them to the targets that would otherwise be outdated by them.
+
+    The thumbnails come last, so that decoding photos never delays the copies of the files themselves.
+    """
+    current = {line.id for line in await ask_targets(connection) if line.is_current}
+    await update_thumbnails(connection, seconds=seconds)
+    if outdated := [line.id for line in await ask_targets(connection) if line.id in current and not line.is_current]:
+        await update_targets(connection, outdated)
 
 
 async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
