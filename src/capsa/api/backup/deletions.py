@@ -1,4 +1,7 @@
-"""Remove from the catalog what was deleted from a folder, but no version before a lasting snapshot shows it."""
+"""Remove from the catalog what was deleted from a folder, but no version before a lasting snapshot shows it.
+
+The exception is a version whose snapshots the owner has forgotten by name (`capsa.api.snapshots.given_up`).
+"""
 
 from __future__ import annotations
 
@@ -11,15 +14,18 @@ from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.given_up import given_up_until
 from capsa.client.batches import abatched
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
+from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError
 
 
@@ -31,12 +37,17 @@ class Deletions:
         self._sources = sources
         self._key, limit = order.rule.key, order.rule.mirror
         self._limit = limit if order.policy.is_limited_by_schedule and limit != ALL_MAY_GO else None
-        self._needs_snapshot = False
-        """Whether a deleted file is missing from every snapshot."""
-        self.has_made_snapshot = False
-        """Whether a snapshot was made for such files."""
+        self._unshown = ""
+        """The path of a deleted file that is missing from every snapshot, if there is one."""
+        self.notices: list[str] = []
+        """A sentence for the owner about each snapshot that was made for such files."""
         self.error: CapsaError | None = None
         """Why deleted files are still in the catalog. The run's own snapshot is right all the same."""
+
+    @property
+    def has_made_snapshot(self) -> bool:
+        """Whether a snapshot was made for deleted files."""
+        return bool(self.notices)
 
     async def follow(self, *, may_snapshot: bool = True) -> None:
         """Remove the files that are no longer in the folder."""
@@ -73,9 +84,16 @@ class Deletions:
         needed = await NeededData.open(link, contents, lasting)
         shown = needed.pages.versions([KeyRange.only(view.key) for view in views])
         dots = {version.dot async for version, _ in shown if version.claim != UNCLAIMED}
-        self._needs_snapshot |= any(view.versions[0].dot not in dots for view in views)
+        given_up = given_up_until(self._connection.home.root, self._key)
+        current = (view.versions[0] for view in views)
+        unshown = (full_key(one) for one in current if one.dot not in dots and one.lamport > given_up)
+        self._unshown = self._unshown or next(unshown, "")
 
     async def _snapshot_if_needed(self) -> None:
-        if self._needs_snapshot:
-            self._needs_snapshot, self.has_made_snapshot = False, True
-            await make_snapshot(self._connection, self._key)
+        if self._unshown:
+            path, self._unshown = self._unshown, ""
+            name = (await make_snapshot(self._connection, self._key)).id[:ID_SHOWN]
+            self.notices.append(
+                f"No snapshot had the last version of some deleted files, such as {path}, so the extra snapshot {name} "
+                f"now keeps them. If you do not need them, run: capsa forget {name}"
+            )
