@@ -1,6 +1,7 @@
 """Find and acknowledge the lost catalogs of revoked computers (`capsa.core.health.lost_catalogs`).
 
-Each computer keeps its own acknowledgements, so that a thief at one computer cannot silence the others.
+Each computer keeps its own acknowledgements, so that a thief at one computer cannot silence the others. A computer
+also writes them into its states on targets, from where only `recover --from` takes them over.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevice
 from capsa.core.control.commands import Heads, HeadsReply
-from capsa.core.copies.grades import FileCount, LostCatalog
+from capsa.core.copies.grades import FileCount, GradeSummary, LostCatalog, SummarizeGrades
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
@@ -119,7 +119,8 @@ class CurrentContents(Contents):
         self.missing_pages: dict[BlockId, None] = {}
         """The pages that were sought in vain, in that order."""
         self.lost_catalogs: list[LostCatalog] = []
-        """The `partial` catalogs of revoked devices whose missing pages no member has."""
+        """The `partial` catalogs of revoked devices whose missing pages no member has, unless acknowledged."""
+        self._acknowledged_losses: list[LostCatalog] = []
 
     @property
     def all_heads(self) -> list[Head]:
@@ -137,10 +138,10 @@ class CurrentContents(Contents):
         return bool(others and self._link.gaps.unchecked(others, asyncio.get_running_loop().time()))
 
     def lost_catalogs_since(self, count: FileCount | None) -> list[LostCatalog]:
-        """Return the `lost_catalogs`, and those of an earlier count that are `awaited` now: a member is offline."""
+        """Return the lost catalogs, acknowledged or not, and those of an earlier count that are `awaited` now."""
         awaited = {head.digest for device, head in self.newest.items() if device in self.awaited}
         earlier = [one for one in count.lost_catalogs if one.head in awaited] if count else []
-        return [*self.lost_catalogs, *earlier]
+        return [*self.lost_catalogs, *self._acknowledged_losses, *earlier]
 
     def root_of(self, head: Head) -> PageRef | None:
         """Return where the catalog of one of these heads begins."""
@@ -225,14 +226,22 @@ class CurrentContents(Contents):
                 break
         self.partial[head.device] = whole
         complete_missing = head.complete is not None and not whole
-        lost = reply.given_up or all(missing.values())
+        is_acknowledged = reply.revoked and await self._is_loss_acknowledged(head)
+        lost = is_acknowledged or reply.given_up or all(missing.values())
         gap = Gap(head.device, reply.name, reply.revoked)
         if not lost:
             self.awaited.add(head.device)
         elif reply.revoked:
-            self.lost_catalogs.append(LostCatalog(head.digest, gap.called))
+            losses = self._acknowledged_losses if is_acknowledged else self.lost_catalogs
+            losses.append(LostCatalog(head.digest, gap.called))
         if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):
             self._note(gap)
+
+    async def _is_loss_acknowledged(self, head: Head) -> bool:
+        """Whether the owner has accepted the loss of a catalog. Readers then no longer wait for offline members."""
+        with suppress(UnknownKindError):
+            return head.digest in (await self._link.ask(SummarizeGrades(at_once=True), GradeSummary)).acknowledged
+        return False
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
         """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""

@@ -39,7 +39,7 @@ class Recovered(Struct, frozen=True):
     unreadable: tuple[NodeId, ...]
     behind: tuple[NodeId, ...]
     lost_catalogs: tuple[str, ...] = ()
-    """The names of the revoked computers whose newest catalogs no member has in full."""
+    """The names of the revoked computers whose newest catalogs no member has in full, unless acknowledged."""
 
 
 async def recover(link: HomeLink, owner: Owner) -> Recovered:
