@@ -13,6 +13,7 @@ from capsa.core.catalog.pages import PageRef
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import pages_of
 from capsa.core.snapshots.record import InheritedRecord, RepackedRecord, SnapshotRecord, SnapshotState
+from capsa.core.snapshots.runs import RunMark
 from capsa.errors import FormatError
 from tests.core.catalog.samples import version
 from tests.core.snapshots.test_listing import Listings
@@ -71,6 +72,13 @@ def test_what_is_no_batch_is_no_first_one(first) -> None:
     written = bytes.fromhex(VECTORS["run"])
     longer = msgspec.msgpack.encode([*msgspec.msgpack.decode(written), first])
     assert SnapshotRecord.parse(longer) == SnapshotRecord.parse(written)
+
+
+def test_a_run_of_a_replacement_records_its_version_vector() -> None:
+    old = SnapshotRecord.parse(bytes.fromhex(VECTORS["run"]))
+    run = msgspec.structs.replace(old.run, continues=(RunMark(NodeId(b"\x06" * 32), 5),))
+    assert (new := msgspec.structs.replace(old, run=run)).encode().hex() == VECTORS["continuing_run"]
+    assert SnapshotRecord.parse(bytes.fromhex(VECTORS["continuing_run"])) == new
 
 
 def test_a_record_that_another_device_wrote_anew_names_its_maker() -> None:

@@ -15,6 +15,7 @@ from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, portable
 from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.late import find_continued
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of, status_of
@@ -38,6 +39,7 @@ from capsa.core.snapshots.runs import (
     CHANGING_SIZE_MAX,
     PINNED,
     RunFilters,
+    RunMark,
     RunRecord,
     Tally,
     covering,
@@ -70,6 +72,8 @@ class RunSnapshot:
         """The Lamport time of the folder's newest entry."""
         self._checkpoint: int | None = None
         """The Lamport time of the folder's last checkpoint, when the run began."""
+        self._continues: tuple[RunMark, ...] = ()
+        """The folder's version vector when the run began."""
         self.away: list[str] = []
         """The keys of the disks in the folder that are not mounted, and keep their files."""
         self.interims: list[StoredSnapshot] = []
@@ -93,6 +97,7 @@ class RunSnapshot:
         run.interims = [one for one in earlier if one.interim and one.maker == here]
         run._is_interim, run._follows_interim = interim, any(one.interim for one in earlier[:1])
         run._is_meant = meant
+        run._continues = await find_continued(connection, key, series)
         run._checkpoint = await read_checkpoint(await connection.contents(), here, key)
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
         before = None if meant else run.before
@@ -208,6 +213,7 @@ class RunSnapshot:
             filters=filters if fits and has_filters else None,
             interim=self._is_interim,
             in_cloud=bool(within(findings.placeholders.not_backed_up)),
+            continues=self._continues,
         )
 
     def _shown(self, view: KeyView) -> Sequence[VersionEntry]:
@@ -266,7 +272,7 @@ class RunSnapshot:
             return False
         if min(self._checkpoint or 0, self._last_change) > before.run.lamport:
             return False  # a restore would add what a watched folder stored since, and what was undone after that
-        looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters", "in_cloud")
+        looks = attrgetter("folder", "failed", "unread", "changing", "exclude", "filters", "in_cloud", "continues")
         return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))
 
     def _disks(self, mounts: Mounts) -> dict[str, str]:

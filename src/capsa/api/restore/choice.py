@@ -13,7 +13,8 @@ from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.snapshots.listing import Snapshot, find_unreadable
+from capsa.api.snapshots.late import find_all_late_backups
+from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
@@ -39,6 +40,7 @@ from capsa.core.files.long_keys import is_deep
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Differences
+from capsa.core.snapshots.lineage import vector_of
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -140,6 +142,31 @@ async def choose_backup(
         chosen.newer = next(iter(passed or ranked[:place]), None)
         return chosen
     return ChosenBackup(None, await connection.contents(), newer=next(iter(passed or unreadable[-1:]), None))
+
+
+async def find_diverged(connection: HomeConnection, chosen: StoredSnapshot) -> list[StoredSnapshot]:
+    """Return each other computer's last backup of the same folder, if it may have changes that the `chosen` one lacks.
+
+    That is so for a late backup. Of two computers that did not know of each other's backups, only the clocks tell which
+    one is newer, so it is also so for a backup with a later date, unless the chosen one's computer had replaced its maker.
+    """
+    snapshots = await find_snapshots(connection)
+    late = {one.id for one in await find_all_late_backups(connection, snapshots)}
+    replaced = vector_of(chosen.run.continues if chosen.run else ())
+    backups = (one for one in snapshots if one.prefix == chosen.prefix and one.run and not one.imported)
+    last = {one.maker: one for one in reversed(newest_first(backups)) if one.maker != chosen.maker}
+    return newest_first(
+        one for one in last.values() if one.id in late or (one.maker not in replaced and one.created > chosen.created)
+    )
+
+
+def describe_diverged(key: str, snapshot: Snapshot) -> str:
+    """Say what a result of `find_diverged` means."""
+    name = snapshot.id[:ID_SHOWN]
+    return (
+        f"Another computer's snapshot of {show_moment(snapshot.created.timestamp())} ({name}) may have newer files, "
+        f"which are not restored. To get them, run: capsa restore {quote(key)} --at {name} -o DIR"
+    )
 
 
 async def _has(contents: Contents, key: str) -> bool:

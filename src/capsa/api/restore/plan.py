@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
-from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_unasked
+from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_diverged, find_unasked
 from capsa.api.restore.filter import RestoreFilter
 from capsa.api.restore.places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
@@ -119,6 +119,8 @@ class RestoreSummary(Struct):
     left_out_count: int = 0
     renamed: int = 0
     """How many files have another path, because Windows cannot hold their name or that of a folder above them."""
+    diverged: tuple[Snapshot, ...] = ()
+    """Backups of the same folder by other computers that may have newer files, such as a late backup."""
 
     @property
     def complete(self) -> bool:
@@ -206,6 +208,8 @@ async def plan_restore(
     done.path, done.unmatched = str(path.absolute()), chosen.unmatched
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
     done.unasked = await find_unasked(connection, snapshot) if snapshot and at is None else ()
+    if snapshot and at is None:
+        done.diverged = tuple(Snapshot.of(one) for one in await find_diverged(connection, snapshot))
     _describe(backup, chosen, done)
     snapshot_id = snapshot.id if snapshot else ""
     record = UnfinishedRestore(key, os.fsencode(_real(path)), snapshot_id, in_place, backup.checkpoint, chosen.name)

@@ -41,6 +41,7 @@ from capsa.client.gets.prefetch import POSTPONED, Prefetcher
 from capsa.client.gets.target_tree import OnlineOnlyError, TargetTree, is_missing_itself
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.client.scan.walk import shown
+from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.names import folders_of
 from capsa.core.files.restore_paths import RestorePath
@@ -114,7 +115,7 @@ async def restore_folder(
             raise
     if not writer.has_work_left:
         note_finished(root, plan.record)
-    _note_restored(connection, plan, is_newest=options.get("at") is None)
+    await _note_restored(connection, plan, is_newest=options.get("at") is None)
     return plan.summary
 
 
@@ -148,15 +149,18 @@ async def _note_begun(connection: HomeConnection, plan: RestorePlan) -> None:
             raise
 
 
-def _note_restored(connection: HomeConnection, plan: RestorePlan, *, is_newest: bool) -> None:
+async def _note_restored(connection: HomeConnection, plan: RestorePlan, *, is_newest: bool) -> None:
     """Note where a whole backup is now, and that this computer continues from it."""
     root, snapshot, done = connection.home.root, plan.backup.snapshot, plan.summary
     if snapshot is None or snapshot.prefix != done.key:
         return
     if plan.record.in_place and find_place(root, plan.path) is None:
         note_place(root, str(plan.path), done.key)
-    if is_newest and snapshot.maker != connection.home.node:
-        note_continued_from(root, snapshot, complete=not (done.failed or plan.filter.name))
+    if is_newest:
+        await note_continued_from(connection, snapshot, is_restored=not (done.failed or plan.filter.name))
+    else:  # the owner has passed over the backups that are known now, but not those that may still turn up
+        known = newest_first(one for one in (snapshot, *plan.backup.others) if one.prefix == done.key)
+        await note_continued_from(connection, known[0], is_restored=False)
 
 
 class _Writer:

@@ -25,10 +25,12 @@ from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.restore.choice import (
     NAMED_MAX,
     Later,
+    describe_diverged,
     describe_flaws,
     describe_readable,
     describe_unasked,
     describe_unreadable,
+    find_diverged,
     find_later,
     find_readable,
     find_unasked,
@@ -167,6 +169,10 @@ async def restore_backup(
         note_begun(connection.home.root, record)
     await visits.write(contents, key, write_round)
     note_finished(connection.home.root, record)  # the backup stays paused while files are missing
+    used = next((one for one in backup.snapshots if one.id == record.snapshot), None)
+    if continued := used or next(iter(backup.snapshots), None):
+        with suppress(CapsaError):  # resuming the backup notes it again
+            await note_continued_from(connection, continued, is_restored=not done.failed)
     notes = [f"Not restored: {what}, of {_listed(keys, len(keys))}." for what, keys in lacking.items()]
     notes += [describe_renamed(renamed)] if renamed else []
     if unreadable and (readable := await find_readable(connection, key, backup.snapshots, unreadable)):
@@ -190,6 +196,8 @@ async def _plan_restore(
     notes = [*filter(None, [backup.shown.warning]), *_choice_notes(backup, whole)]
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
+    for other in await find_diverged(connection, snapshot or backup.snapshots[0]) if backup.snapshots else ():
+        notes.append(describe_diverged(key, Snapshot.of(other)))
     passed = [
         one for one in await find_unreadable(connection) if backup.snapshots and is_after(one, backup.snapshots[0])
     ]
@@ -257,7 +265,7 @@ async def resume_backup(
         if begun.affects(key, str(place)):
             note_finished(root, begun)
     if continued := snapshot or next(iter(backup.snapshots), None):
-        note_continued_from(root, continued)
+        await note_continued_from(connection, continued, is_restored=False)
     if rules:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
         fate = (

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.late import find_late_backups, note_continued_from
+from capsa.api.snapshots.late import acknowledge_late_backups
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.snapshots.maker import SnapshotService
@@ -51,9 +51,7 @@ async def unpin(connection: HomeConnection, key: str) -> None:
     """
     snapshots = await find_snapshots(connection)
     meant = [one for one in snapshots if not key or f"{one.prefix}/".startswith(f"{key}/")]
-    for late in await find_late_backups(connection, snapshots):
-        if late.prefix == key:
-            note_continued_from(connection.home.root, late)
+    await acknowledge_late_backups(connection, key, snapshots)
     if pinned := [one for one in meant if (one.name, one.device) == (PINNED, connection.home.node)]:
         async with snapshot_service(connection) as service:
             await service.rename(pinned, "")

@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import aclosing
 from functools import partial
+from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.late import find_late_backups
+from capsa.api.snapshots.given_up import note_given_up
+from capsa.api.snapshots.late import find_all_late_backups, find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.api.snapshots.restores import read_unfinished
+from capsa.api.targets.listing import ask_targets
 from capsa.client.copies.replication import glance_at_summary, wait_for_census
 from capsa.client.link import HomeLink
 from capsa.client.listings.pages import ListingPages, fetch_all_pages
@@ -24,13 +26,19 @@ from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by, superseded
 from capsa.client.snapshots.forget import NOT_FORGOTTEN
+from capsa.client.snapshots.read_back import ReadBack
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
-from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules
+from capsa.core.snapshots.lineage import run_order
+from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules, pair_with_successors
 from capsa.core.snapshots.selector import ID_SHOWN, find_exactly
 from capsa.errors import NotFoundError, UnreachableError, UsageError
+
+_LATE: Final = "never restored"
+UNREPLACED: Final = "newer data cannot be read"
+"""Why a snapshot stays although no rule keeps it: the snapshots after it are damaged, or on an absent target."""
 
 
 class SnapshotChoice(Struct, frozen=True):
@@ -85,24 +93,7 @@ async def forget_snapshots(
     chosen = _choose(choice, own, now)
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = [KeptSnapshot(one, ()) for one in chosen]
     if keep is not None:
-        judge = partial(
-            apply_rules,
-            keep,
-            chosen,
-            now,
-            computer=computer,
-            run_order=partial(_run_order, computer),
-            run_of=lambda one: one.run,
-        )
-        judged = judge()
-        if not all(one.reasons for one in judged):
-            judged = judge(copies=await _estimate_copies(connection, judged))
-        spared = {one.snapshot: "being restored" for one in read_unfinished(connection.home.root)}
-        spared |= {one.id: "never restored" for one in await find_late_backups(connection, found)}
-        judged = [
-            replace(one, reasons=one.reasons or (spared[one.snapshot.id],)) if one.snapshot.id in spared else one
-            for one in judged
-        ]
+        judged = await _judge(connection, keep, chosen, found, computer)
     kept = {one.snapshot.id for one in judged if one.reasons}  # two computers may have rewritten one snapshot
     going = [one.snapshot for one in judged if one.snapshot.id not in kept]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
@@ -112,9 +103,51 @@ async def forget_snapshots(
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
 
-def _run_order(computer: Callable[[StoredSnapshot], bytes], snapshot: StoredSnapshot) -> tuple[float, ...]:
-    """Sort runs by the catalog's logical time, and other snapshots by their numbers, a successor's last."""
-    return snapshot.run.lamport if snapshot.run else -1, snapshot.maker == computer(snapshot), snapshot.number
+async def _judge(
+    connection: HomeConnection,
+    keep: KeepRules,
+    chosen: Sequence[StoredSnapshot],
+    found: Sequence[StoredSnapshot],
+    computer: Callable[[StoredSnapshot], bytes],
+) -> list[KeptSnapshot[StoredSnapshot]]:
+    """Return the `chosen` ones of all snapshots that were `found`, each with the reasons to keep it."""
+    late = {one.id for one in await find_all_late_backups(connection, found)}
+    counted = [one for one in chosen if one.id not in late]  # a late backup must not displace the folder's own ones
+    by_run = run_order(counted)
+
+    def order(snapshot: StoredSnapshot) -> tuple[float, ...]:
+        """Sort runs in their order, and other snapshots by their numbers, a replacement's last."""
+        return *by_run(snapshot), snapshot.maker == computer(snapshot), snapshot.number
+
+    now = connection.clock.now()
+    judge = partial(apply_rules, keep, counted, now, computer=computer, run_order=order, run_of=lambda one: one.run)
+    judged: Sequence[KeptSnapshot[StoredSnapshot]] = judge()
+    if not all(one.reasons for one in judged):
+        judged = judge(copies=await _estimate_copies(connection, judged))
+    spared = {one.snapshot: "being restored" for one in read_unfinished(connection.home.root)}
+    spared = dict.fromkeys(await _find_unreplaced(connection, judged, computer), UNREPLACED) | spared
+    spared |= dict.fromkeys(late, _LATE)
+    ruled = {one.snapshot.entry.key: one.reasons for one in judged}
+    return [
+        KeptSnapshot(one, ruled.get(one.entry.key) or ((spared[one.id],) if one.id in spared else ())) for one in chosen
+    ]
+
+
+async def _find_unreplaced(
+    connection: HomeConnection,
+    judged: Sequence[KeptSnapshot[StoredSnapshot]],
+    computer: Callable[[StoredSnapshot], bytes],
+) -> list[str]:
+    """Return the ids of the snapshots that no rule keeps, but that may have the last intact version of a file."""
+    if all(one.reasons for one in judged) or not await ask_targets(connection):
+        return []
+    reader, unreplaced = ReadBack(connection.link), list[str]()
+    for going, successors in pair_with_successors(judged, computer):
+        left = going
+        for successor in successors:
+            left = await reader.find_irreplaceable(left, successor) if left else []
+        unreplaced += [one.id for one in left]
+    return unreplaced
 
 
 async def _estimate_copies(
@@ -167,7 +200,10 @@ async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool, 
         if with_versions:  # first, so that a repeat goes on
             staying = await NeededData.open(connection.link, contents, [one for one in found if one.id not in ids])
             earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), staying)
-            await earlier.remove(await find_shown_only_by(going, staying), by_rules=by_rules)
+            versions = await find_shown_only_by(going, staying)
+            for folder in set[str]() if by_rules else {one.prefix for one in going}:
+                note_given_up(connection.home.root, folder, versions)
+            await earlier.remove(versions, by_rules=by_rules)
         await service.forget(going)
     if (count := (await glance_at_summary(connection.link)).count) and not ids.isdisjoint(count.damaged):
         await count_needed(connection)

@@ -1,13 +1,14 @@
-"""Notice a backup of a replaced computer that is later than the one which this computer continues from.
+"""Keep track of the backups that this computer's folders continue, and report the late ones.
 
-If holders are not online together, the lost computer's last backup may be found only after an earlier one was restored.
-The folder then lacks its changes. Keep rules spare such a late backup, and the health status names it, until the owner
-acknowledges it.
+`capsa.core.snapshots.lineage` defines a late backup. The folder lacks its changes, so keep rules spare it, and the
+health status names it, until the owner acknowledges it. The data directory has a note of each folder's version vector
+and of its late backups, because a restore makes no snapshot, and because the status must work with locked keys.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -15,72 +16,193 @@ from typing import Final
 import msgspec
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.listings.snapshots import StoredSnapshot
-from capsa.client.snapshots.series import newest_first
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.ids import NodeId
+from capsa.core.members.roster import Roster
+from capsa.core.snapshots.lineage import (
+    Vector,
+    continued_by,
+    find_late,
+    find_vector,
+    last_runs,
+    marks_of,
+    merge,
+    vector_of,
+)
+from capsa.core.snapshots.runs import RunMark
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import join
 from capsa.errors import CapsaError
 
 _NOTE: Final = "inherited backups"
+_NAMED_MAX: Final = 10
 
 
 class _Folder(Struct, frozen=True, array_like=True):
     """What this computer knows of the backups that the computers which it replaces made of one folder."""
 
-    lamport: int
-    """The catalog's time of the run that this computer continues from."""
+    lamport: int = 0
+    """The highest Lamport time in `continues`. capsa 0.4.0 notes only this time, for all computers together."""
     late: str = ""
-    """The id of the newest snapshot of a later run."""
+    """The id of the newest late backup."""
+    continues: tuple[RunMark, ...] = ()
+    """The folder's version vector."""
+    further_late: tuple[str, ...] = ()
+    """The ids of the other late backups, the newest first."""
+    is_in_use: bool = True
+    """Whether this computer has restored the folder or backed it up. If not, the note only names late backups."""
 
 
-def note_continued_from(root: Path, snapshot: StoredSnapshot, *, complete: bool = True) -> None:
-    """Note that the owner has the files of another computer's snapshot, or does without them.
+class _Series(Struct, frozen=True):
+    """The backups that a computer and the computers which it replaces made of one folder."""
 
-    A restore that is not `complete` acknowledges no late backup.
-    """
-    folders, name = _read(root), _name_of(snapshot.prefix)
-    if name in folders and not complete:
-        return
-    if snapshot.run and snapshot.run.lamport > folders.get(name, _Folder(-1)).lamport:
-        _write(root, folders | {name: _Folder(snapshot.run.lamport)})
+    computer: NodeId
+    backups: Sequence[StoredSnapshot]
+
+    def vector(self, roster: Roster, note: _Folder | None = None) -> dict[NodeId, int]:
+        """Return the folder's version vector, given the computer's own note of it."""
+        return find_vector(self.computer, self.backups, roster.predecessors, self.noted(note))
+
+    def noted(self, note: _Folder | None) -> Vector:
+        """Return the part of the vector that a note determines."""
+        if note is None or not note.is_in_use:
+            return {}
+        if note.continues:
+            return vector_of(note.continues)
+        recorded = [vector_of(one.run.continues) for one in self.backups if one.run and one.maker == self.computer]
+        nothing = {one.maker: 0 for one in self.backups}
+        return nothing | last_runs(self.backups, note.lamport) | merge(*recorded)
 
 
 async def find_late_backups(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
-    """Return the late backups among all `snapshots`, one for each folder, and note them for `check_late_backups`."""
-    root, here = connection.home.root, connection.home.node
-    if not (predecessors := (await connection.roster()).predecessors(here)):
+    """Return this computer's late backups among all `snapshots`, and note them for `check_late_backups`.
+
+    Those of one folder come the newest first.
+    """
+    root, here, roster = connection.home.root, connection.home.node, await connection.roster()
+    if not roster.predecessors(here):
         return []
-    runs = newest_first(one for one in snapshots if one.run and not one.imported)
-    inherited = {one.prefix: one for one in reversed(runs) if one.maker in predecessors}
     before, late = _read(root), list[StoredSnapshot]()
-    folders = {name: _Folder(folder.lamport) for name, folder in before.items()}
-    for prefix in dict.fromkeys(one.prefix for one in runs if one.maker == here):
-        last, name = inherited.get(prefix), _name_of(prefix)
-        lamport = last.run.lamport if last and last.run else 0
-        known = folders.setdefault(name, _Folder(lamport)).lamport
-        if last and lamport > known:
-            folders[name] = _Folder(known, last.id)
-            late.append(last)
+    folders = {name: replace(note, late="", further_late=()) for name, note in before.items() if note.is_in_use}
+    for (computer, prefix), series in _group(snapshots, roster).items():
+        if computer == here:
+            vector = series.vector(roster, before.get(name := _name_of(prefix)))
+            late += (found := find_late(series.backups, vector))
+            if name in folders or any(one.maker == here for one in series.backups):
+                folders[name] = _note_of({**series.noted(before.get(name)), **vector}, found)
+            elif found:
+                folders[name] = replace(_note_of(vector, found), is_in_use=False)
     if folders != before:
         with suppress(CapsaError):  # a full disk must not keep the rules from freeing space
             _write(root, folders)
     return late
 
 
+async def refresh_late_backups(connection: HomeConnection) -> None:
+    """Note the late backups while the keys are unlocked, if the catalog can be read."""
+    with suppress(CapsaError):
+        if (await connection.roster()).predecessors(connection.home.node):
+            await find_late_backups(connection, await find_snapshots(connection))
+
+
+async def find_all_late_backups(
+    connection: HomeConnection, snapshots: Sequence[StoredSnapshot]
+) -> list[StoredSnapshot]:
+    """Return what `find_late_backups` does, and the late backups of the owner's other computers.
+
+    An acknowledgement on another computer is known here only after that computer's next backup of the folder.
+    """
+    roster = await connection.roster()
+    others = [one for one in _group(snapshots, roster).values() if one.computer != connection.home.node]
+    elsewhere = [late for series in others for late in find_late(series.backups, series.vector(roster))]
+    return [*await find_late_backups(connection, snapshots), *elsewhere]
+
+
+async def find_continued(
+    connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot]
+) -> tuple[RunMark, ...]:
+    """Return the version vector that a run over a folder records in its snapshot."""
+    roster = await connection.roster()
+    series = _own_series(connection, key, snapshots, roster)
+    return marks_of(series.vector(roster, _read(connection.home.root).get(_name_of(key))))
+
+
+async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
+    """Note that a folder on this computer continues from another computer's snapshot, so that later ones are late.
+
+    If the snapshot is late itself, that acknowledges it only if it `is_restored` completely, and if this computer has
+    no backups of the folder yet: these would show that the folder has changed in other ways.
+    """
+    root, here, key = connection.home.root, connection.home.node, snapshot.prefix
+    if snapshot.run is None or snapshot.imported or snapshot.maker == here:
+        return
+    snapshots, roster = await find_snapshots(connection), await connection.roster()
+    known = [one for one in snapshots if one.prefix == key and one.run and not one.imported]
+    folders, series = _read(root), _Series(here, known)
+    note = folders.get(name := _name_of(key))
+    if any(one.maker == here for one in known) or (note and note.is_in_use and not is_restored):
+        return
+    vector = merge(series.noted(note), continued_by(snapshot, known, roster.predecessors))
+    _write(root, folders | {name: _note_of(vector)})
+    await find_late_backups(connection, snapshots)
+
+
+async def acknowledge_late_backups(connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot]) -> None:
+    """Let a folder count as continuing its late backups. Raises `CapsaError` if the disk does not take that."""
+    root, roster = connection.home.root, await connection.roster()
+    folders, series = _read(root), _own_series(connection, key, snapshots, roster)
+    vector = series.vector(roster, folders.get(name := _name_of(key)))
+    if late := find_late(series.backups, vector):
+        _write(root, folders | {name: _note_of(merge(vector, last_runs(late)))})
+
+
 def check_late_backups(root: Path) -> list[Finding]:
-    """Return a finding for each late backup that was noted. That takes no keys."""
+    """Return a finding for each folder whose late backups were noted. That takes no keys."""
     return [
         Finding(
             "backup",
             Level.WARNING,
-            f"Snapshot {snapshot} of the computer that this one replaces is later than the backup that was restored.",
-            f"Get its files with 'capsa restore FOLDER --at {snapshot} -o DIR', then run 'capsa acknowledge FOLDER'.",
+            f"Snapshot {newest} of the computer that this one replaces is later than the backup that was restored."
+            + _name_further(folder.further_late),
+            f"Get its files with 'capsa restore FOLDER --at {newest} -o DIR', then run 'capsa acknowledge FOLDER'.",
         )
-        for snapshot in (folder.late[:ID_SHOWN] for folder in _read(root).values() if folder.late)
+        for folder in _read(root).values()
+        if (newest := folder.late[:ID_SHOWN])
     ]
+
+
+def _name_further(ids: Sequence[str]) -> str:
+    if not ids:
+        return ""
+    more = [f"{len(ids) - _NAMED_MAX:,} more"] if len(ids) > _NAMED_MAX else []
+    named = join([*(one[:ID_SHOWN] for one in ids[:_NAMED_MAX]), *more])
+    return f" So are the snapshots {named}." if ids[1:] else f" So is snapshot {named}."
+
+
+def _group(snapshots: Sequence[StoredSnapshot], roster: Roster) -> dict[tuple[NodeId, str], _Series]:
+    """Return the series of backups by the computer that continues them, and by their folder."""
+    groups = defaultdict[tuple[NodeId, str], list[StoredSnapshot]](list)
+    for one in snapshots:
+        if one.run and not one.imported:
+            groups[roster.successor_of(one.maker), one.prefix].append(one)
+    return {(computer, prefix): _Series(computer, backups) for (computer, prefix), backups in groups.items()}
+
+
+def _own_series(connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot], roster: Roster) -> _Series:
+    here = connection.home.node
+    return _group(snapshots, roster).get((here, key), _Series(here, ()))
+
+
+def _note_of(vector: Vector, late: Sequence[StoredSnapshot] = ()) -> _Folder:
+    newest, *further = [one.id for one in late] or [""]
+    marks = tuple(RunMark(device, vector[device]) for device in sorted(vector))
+    return _Folder(max(vector.values(), default=0), newest, marks, tuple(further))
 
 
 def _name_of(prefix: str) -> bytes:
@@ -93,5 +215,5 @@ def _read(root: Path) -> dict[bytes, _Folder]:
     return {}
 
 
-def _write(root: Path, folders: dict[bytes, _Folder]) -> None:
+def _write(root: Path, folders: Mapping[bytes, _Folder]) -> None:
     HomeNotes(root).write_durably(_NOTE, msgspec.msgpack.encode(folders))

@@ -12,18 +12,21 @@ from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.snapshots.differences import content_of
+from capsa.core.snapshots.lineage import run_order
 from capsa.core.snapshots.runs import Tally
 
 
 def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
     """Sort snapshots: those of runs in the order of these, whatever the clocks did; then others; then imported ones."""
-    return sorted(snapshots, key=_age)[::-1]
+    found = list(snapshots)
+    by_run = run_order(found)
 
+    def age(snapshot: StoredSnapshot) -> tuple[int, ...]:
+        # One run has two snapshots if files were removed from one, and `bin restore --at` brought the whole one back.
+        files = snapshot.record.files if snapshot.run and not snapshot.imported else 0
+        return not snapshot.imported, *by_run(snapshot), snapshot.created, files, snapshot.number
 
-def _age(snapshot: StoredSnapshot) -> tuple[int, ...]:
-    # One run has two snapshots if files were removed from one, and `bin restore --at` brought the whole one back.
-    lamport, files = (snapshot.run.lamport, snapshot.record.files) if snapshot.run else (-1, 0)
-    return not snapshot.imported, lamport, snapshot.created, 0 if snapshot.imported else files, snapshot.number
+    return sorted(found, key=age)[::-1]
 
 
 async def count_changes(

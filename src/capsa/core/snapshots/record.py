@@ -21,8 +21,8 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 BATCH_SIZE: Final = 8
-_ADDED_TO_RUNS: Final = (1, 5)
-"""How many of the last fields of a `RunRecord` earlier versions lack; capsa 0.3.0 lacks five."""
+_ADDED_TO_RUNS: Final = (1, 2, 6)
+"""How many of the last fields of a `RunRecord` earlier versions lack; capsa 0.3.0 lacks six."""
 SHARED: Final = "shared"
 """The name of a snapshot that is made to share a folder. The cap ends when its file is written anew."""
 

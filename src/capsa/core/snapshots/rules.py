@@ -19,6 +19,7 @@ Unlike restic:
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, tzinfo
@@ -156,6 +157,28 @@ def apply_rules(
             ):
                 reasons[series[place]] = reasons[series[place]] or [reason]
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
+
+
+def pair_with_successors(
+    judged: Sequence[KeptSnapshot[S]], computer: Callable[[S], bytes] = lambda snapshot: snapshot.device
+) -> Iterator[tuple[list[S], list[S]]]:
+    """Yield each run of consecutive snapshots that no rule keeps, with the kept snapshots that can take its place.
+
+    These are the next kept snapshot of the same series, which differs least, and the newest one. Backups are preferred,
+    since other snapshots may show other files. `computer` is as for `apply_rules`.
+    """
+    groups: defaultdict[tuple[bytes, str], list[KeptSnapshot[S]]] = defaultdict(list)
+    for one in sorted(judged, key=lambda one: _by_date(one.snapshot)):
+        groups[computer(one.snapshot), one.snapshot.prefix].append(one)
+    for group in groups.values():
+        kept = [place for place, one in enumerate(group) if one.reasons]
+        kept = [place for place in kept if group[place].snapshot.displaces] or kept
+        going: defaultdict[int, list[S]] = defaultdict(list)
+        for place, one in enumerate(group):
+            if kept and not one.reasons:
+                going[kept[min(bisect(kept, place), len(kept) - 1)]].append(one.snapshot)
+        for following, snapshots in going.items():
+            yield snapshots, [group[place].snapshot for place in dict.fromkeys((following, kept[-1]))]
 
 
 def _kept_in_any_case(

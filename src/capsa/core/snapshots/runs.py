@@ -7,13 +7,15 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
-from capsa.core.catalog.entries import Count
+from capsa.core.catalog.entries import Count, Device
 
 PINNED: Final = "before a large change"
 """The name of a snapshot that is pinned: no rule of any release forgets one that has a name."""
 _LIST_SIZE_MAX: Final = 12 * 1024
 CHANGING_SIZE_MAX: Final = 6 * 1024
 """Bytes of `RunRecord.changing`: all lists together must fit into one page."""
+CONTINUED_MAX: Final = 32
+"""Entries of `RunRecord.continues`."""
 _UPHEAVAL_FILES: Final = 20
 _UPHEAVAL_SHARE: Final = 10
 _NEARLY_NONE: Final = 20
@@ -28,6 +30,15 @@ class RunFilters(Struct, frozen=True, array_like=True):
     """The patterns of its exclude files."""
     tags: tuple[bytes, ...]
     size_max: Count | None
+
+
+class RunMark(Struct, frozen=True, array_like=True):
+    """One entry of a folder's version vector (`capsa.core.snapshots.lineage`)."""
+
+    device: Device
+    """A computer that was replaced."""
+    lamport: Count
+    """The Lamport time of the last run of that computer that the folder continues; 0 if it continues none."""
 
 
 class RunRecord(Struct, frozen=True, array_like=True):
@@ -59,6 +70,8 @@ class RunRecord(Struct, frozen=True, array_like=True):
     """Whether a watched folder got it between two regular snapshots. The next snapshot takes its place."""
     in_cloud: bool = False
     """Whether some of the `unread` files are cloud placeholders that are not backed up."""
+    continues: Annotated[tuple[RunMark, ...], Meta(max_length=CONTINUED_MAX)] = ()
+    """For each computer that the run's computer replaces, the last backup that was restored or acknowledged."""
 
     @property
     def knows_exclusions(self) -> bool:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from capsa.api import AsyncClient
 from capsa.api.files.disk_names import name_of
-from capsa.api.restore.choice import describe_flaws, describe_left_out, describe_unasked
+from capsa.api.restore.choice import describe_diverged, describe_flaws, describe_left_out, describe_unasked
 from capsa.api.restore.visits import OnWait
 from capsa.api.results import Restoration
 from capsa.api.snapshots.listing import Snapshot
@@ -144,6 +144,7 @@ class Restorations:
             notes.append("This continued an unfinished restore. The backups that were made since were not used.")
         elif done.newer:
             notes.append("The newest backup does not have it, or cannot be read, so an earlier one was used.")
+        notes += [describe_diverged(done.key, one) for one in done.diverged]
         notes += [describe_unasked(done.unasked)] if done.unasked else []
         notes += describe_flaws(done.unread, done.changing)
         notes += [describe_left_out(done.left_out, done.left_out_count)] if done.left_out else []

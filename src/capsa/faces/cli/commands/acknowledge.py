@@ -7,7 +7,9 @@ from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
-from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.snapshots.late import find_late_backups
+from capsa.api.snapshots.listing import find_snapshots, list_snapshots
+from capsa.api.targets.listing import ask_targets
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -16,6 +18,7 @@ from capsa.errors import UsageError
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
+from capsa.platform.shell import quote
 
 EXPLANATION: Final = (
     "If at least half of your files, and more than twenty, are removed or changed within a day or two, 'capsa status' "
@@ -28,7 +31,7 @@ EXPLANATION: Final = (
     "The command also clears the warning about files that a backup could not read, or that changed while they were "
     "read.\n\n"
     "The last backup of a replaced computer may arrive after you have restored an earlier one. Give its FOLDER to "
-    "confirm that you have restored all that you need from that late backup.\n\n"
+    "confirm that you have restored all that you need from its late backups.\n\n"
     "If the last catalog of a revoked computer cannot be found, 'capsa status' warns that files may be missing. "
     "--lost-catalogs ends that warning, and acknowledges nothing else. It deletes nothing: if a disk with the catalog "
     "turns up later, you can still add it."
@@ -59,9 +62,14 @@ async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
         raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without FOLDER.")
     async with at_home(options, keys=True, members=True) as connection:
         computers = await acknowledge_lost_catalogs(connection)
+        has_targets = bool(await ask_targets(connection))
     screen.document({"lost_catalogs": computers})
     if computers:
         screen.say(f"This computer no longer warns that files from {one_line(join(computers))} may be missing.")
+        if has_targets:
+            screen.note(
+                "Run 'capsa target sync', so that a recovery from your targets does not report the loss either."
+            )
     else:
         screen.say("There is no lost catalog to acknowledge.")
 
@@ -71,12 +79,16 @@ async def _accept_changes(options: Namespace, screen: Screen) -> None:
         left = await confirm_changes(connection, options.prefix)
         pinned = [one for one in await list_snapshots(connection) if one.pinned]
         lost = await find_lost_catalogs(connection)
+        late = await find_late_backups(connection, await find_snapshots(connection))
     theirs = [one for one in pinned if one.device != format_id(connection.home.node)]
     screen.document({"left": left})
     screen.say("All deletions and changes so far are acknowledged.")
     for one in theirs:
         stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
         screen.note(f"{stays} Run 'capsa acknowledge' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
+    for folder in dict.fromkeys(one.prefix for one in late):
+        command = f"capsa acknowledge {quote(folder)}"
+        screen.note(one_line(f"{folder} has a late backup, which only this command acknowledges: {command}"))
     for warning in warn_of_lost_catalogs(lost):
         screen.note(one_line(warning))
     if left:

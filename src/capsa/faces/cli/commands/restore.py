@@ -14,7 +14,13 @@ from msgspec.structs import asdict
 
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
-from capsa.api.restore.choice import describe_flaws, describe_left_out, describe_readable, describe_unasked
+from capsa.api.restore.choice import (
+    describe_diverged,
+    describe_flaws,
+    describe_left_out,
+    describe_readable,
+    describe_unasked,
+)
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
 from capsa.api.restore.run import dismiss_restore, restore_folder
 from capsa.api.restore.saved_files import SAVED
@@ -137,7 +143,9 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 on_wait=visits.waiting,
                 on_prefetch=visits.prefetching,
             )
-    snapshots: dict[str, object] = {"pinned": [*map(snapshot_as_json, done.pinned)]}
+    snapshots: dict[str, object] = {
+        name: [*map(snapshot_as_json, getattr(done, name))] for name in ("pinned", "diverged")
+    }
     snapshots |= {
         name: (one := getattr(done, name)) and snapshot_as_json(one) for name in ("snapshot", "newer", "readable")
     }
@@ -249,6 +257,8 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     elif plan.newer:
         why = "cannot be read" if plan.newer.unreadable else "does not have it"
         screen.warn(f"{plan.key} is from an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
+    for one in plan.diverged:
+        screen.warn(describe_diverged(plan.key, one))
     if plan.left_out:
         screen.warn(describe_left_out(plan.left_out, plan.left_out_count))
     if plan.later:

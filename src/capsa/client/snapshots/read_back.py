@@ -1,0 +1,94 @@
+"""Read back the data of a snapshot that stays, before keep rules forget the snapshots that it replaces.
+
+Without copies at members, nothing may have read that data since it was written. If it has rotted, the older snapshots
+have the last intact versions. Only the blocks that an older snapshot lacks are read: damage to a shared block affects
+both snapshots alike. The cost is therefore that of the changes between them, and not that of the folder.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+
+from capsa.client.copies.replication import ask_replication
+from capsa.client.files.blocks import block_ids
+from capsa.client.link import HomeLink
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.snapshots import StoredSnapshot
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.copies.holder_status import indexes_of
+from capsa.core.files.caps import Cap
+from capsa.core.ids import BlockId
+from capsa.errors import CapsaError, LostConnectionError
+
+
+class ReadBack:
+    """Checks whether newer snapshots can take the place of older ones. No block is read twice."""
+
+    def __init__(self, link: HomeLink) -> None:
+        self._link = link
+        self._is_readable: dict[BlockId, bool] = {}
+
+    async def find_irreplaceable(self, older: Sequence[StoredSnapshot], newer: StoredSnapshot) -> list[StoredSnapshot]:
+        """Return the `older` snapshots that do not depend on a block of the `newer` one which cannot be read now.
+
+        Sets of older snapshots are integers with one bit for each, as in `ListingPages`.
+        """
+        pages = await ListingPages.read(self._link, [one.record.listing for one in (*older, newer)])
+        newer_bit, all_older = 1 << len(older), (1 << len(older)) - 1
+        unchanged = {page for page, users in pages.users.items() if users == newer_bit | all_older}
+        shown = defaultdict[str, defaultdict[Cap, int]](lambda: defaultdict(int))
+        candidates: dict[tuple[str, Cap], VersionEntry] = {}
+        async for version, users in pages.versions(skipping=unchanged):
+            if not version.is_folder_metadata:
+                shown[version.key][version.cap] |= users & all_older
+                if users & newer_bit:
+                    candidates[version.key, version.cap] = version
+        if pages.unreadable & newer_bit:
+            return list(older)
+        changed = [one for one in candidates.values() if shown[one.key][one.cap] != all_older]
+        replication, needed = await ask_replication(self._link, (one.claim for one in changed)), 0
+        for version in changed:
+            if not replication[version.claim].remote and needed != all_older:  # audits check the copies at members
+                needed |= await self._find_unaffected(version, shown[version.key], all_older & ~needed)
+        return [older[place] for place in indexes_of(needed)]
+
+    async def _find_unaffected(self, version: VersionEntry, shown: Mapping[Cap, int], asked: int) -> int:
+        """Return those of the `asked` snapshots that lack an unreadable block of a version.
+
+        `shown` has the snapshots that show each version of the same path.
+        """
+        asked &= ~shown[version.cap]
+        users, unaffected = defaultdict[BlockId, int](int), 0
+        for cap, snapshots in shown.items():
+            for block in await self._list_blocks(cap) if snapshots & asked and version.blocks > 1 else ():
+                users[block] |= snapshots
+        for block in await self._list_blocks(version) if asked else ():
+            if (lacking := asked & ~users[block] & ~unaffected) and not await self._can_read(block):
+                unaffected |= lacking
+        return unaffected
+
+    async def _list_blocks(self, file: Cap | VersionEntry) -> list[BlockId]:
+        """Return the blocks of a file. A page of its tree that cannot be read comes last, and hides the rest."""
+        blocks: list[BlockId] = []
+        try:
+            async for block in block_ids(self._link, file):
+                blocks.append(block)
+        except LostConnectionError:
+            raise
+        except CapsaError:
+            pass
+        return blocks
+
+    async def _can_read(self, block: BlockId) -> bool:
+        """Whether the node can fetch a block intact. The node records the damage that it meets on the way."""
+        if block not in self._is_readable:
+            try:
+                await self._link.fetch(block)
+            except LostConnectionError:
+                raise
+            except CapsaError:  # also if the block is only on a disk that is unplugged
+                self._is_readable[block] = False
+            else:
+                self._is_readable[block] = True
+        return self._is_readable[block]

@@ -1,0 +1,109 @@
+"""Forgetting frees what the owner gives up, and keep rules never give up the last intact version on a target."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.client.link import HomeLink
+from capsa.client.snapshots.read_back import ReadBack
+from tests.faces.cli.commands.backing import read, write
+from tests.faces.cli.commands.test_target import ann, film, objects_of
+from tests.faces.cli.inprocess import run
+
+__all__ = ["ann"]
+pytestmark = pytest.mark.full
+
+
+def listed(ann):
+    return [one["id"] for one in ann("snapshots").documents]
+
+
+def back_up(ann, *options, code=0):
+    return ann.backup("--local-copy", "no", *options, code=code).last["snapshot"]["id"]
+
+
+def rot(objects):
+    path = max(objects, key=lambda one: one.stat().st_size)
+    data = bytearray(path.read_bytes())
+    data[len(data) // 2] ^= 1
+    path.write_bytes(data)
+
+
+@pytest.mark.parametrize("deletes_first", [True, False])
+def test_a_file_whose_snapshot_was_forgotten_gets_no_new_one(ann, deletes_first):
+    first = ann.backup("--to", ann.usb).last["snapshot"]["id"]
+    write(ann.docs, {"linux.iso": film("iso")})
+    large = ann.backup().last["snapshot"]["id"]
+    steps = [(ann.docs / "linux.iso").unlink, lambda: ann("forget", large)]
+    for step in steps if deletes_first else reversed(steps):
+        step()
+    last = ann.backup().last["snapshot"]["id"]
+    assert set(listed(ann)) == {first, last}
+    assert [one["state"] for one in ann("find", "linux").documents] == ["bin"]
+
+
+def test_a_file_that_was_stored_after_the_forgotten_snapshot_still_gets_one(ann):
+    ann("forget", ann.backup("--to", ann.usb).last["snapshot"]["id"])
+    write(ann.docs, {"draft": "only stored"})
+    run(ann.home, "put", "-r", str(ann.docs))
+    (ann.docs / "draft").unlink()
+    last = ann.backup().last["snapshot"]["id"]
+    [extra] = set(listed(ann)) - {last}
+    assert ann.restored("--at", extra)["draft"] == "only stored"
+
+
+def test_keep_rules_spare_the_last_intact_version(ann):
+    first, intact = back_up(ann, "--to", ann.usb), read(ann.docs)
+    before = objects_of(ann.usb)
+    write(ann.docs, {"sub/film": film("second")})
+    back_up(ann)
+    rot(set(objects_of(ann.usb)).difference(before))
+    judged = {one["id"]: one["kept_by"] for one in ann("forget", "--keep-last", 1).documents if "id" in one}
+    assert judged[first]
+    assert ann.restored("--at", first) == intact
+    write(ann.docs, {"sub/film": film("third")})
+    last = back_up(ann, "--keep-last", 1)
+    assert listed(ann) == [last]
+    assert ann.restored() == read(ann.docs)
+
+
+def test_damage_that_all_snapshots_share_does_not_stop_the_keep_rules(ann):
+    back_up(ann, "--to", ann.usb)
+    before = objects_of(ann.usb)
+    write(ann.docs, {"note": "second"})
+    last = back_up(ann)
+    rot(before)
+    ann("forget", "--keep-last", 1)
+    assert listed(ann) == [last]
+
+
+def test_keep_rules_wait_only_for_data_that_is_on_the_unplugged_disk(ann):
+    first = back_up(ann, "--to", ann.usb)
+    write(ann.docs, {"sub/film": film("second")})
+    back_up(ann)
+    plug_in = ann.unplug(ann.usb)
+    for number in range(2):
+        write(ann.docs, {"note": film(number)})
+        last = back_up(ann, "--keep-last", 1, code=4)
+    assert set(listed(ann)) == {first, last}
+    plug_in()
+    ann("forget", "--keep-last", 1)
+    assert listed(ann) == [last]
+
+
+def test_only_the_changes_are_read_back(ann, monkeypatch):
+    write(ann.docs, {"image": (image := "".join(film(number) for number in range(40)))})
+    back_up(ann, "--to", ann.usb)
+    for number in range(3):
+        write(ann.docs, {"image": f"{image}{number}"})
+        back_up(ann)
+    sizes, can_read = [], ReadBack._can_read
+
+    async def measure(self, block):
+        sizes.append(len(await HomeLink.fetch(self._link, block)))
+        return await can_read(self, block)
+
+    monkeypatch.setattr(ReadBack, "_can_read", measure)
+    ann("forget", "--keep-last", 1)
+    assert len(listed(ann)) == 1
+    assert 0 < sum(sizes) < len(image) / 4
