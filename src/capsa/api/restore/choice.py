@@ -148,7 +148,7 @@ async def find_diverged(connection: HomeConnection, chosen: StoredSnapshot) -> l
     """Return each other computer's last backup of the same folder, if it may have changes that the `chosen` one lacks.
 
     That is so for a late backup. Of two computers that did not know of each other's backups, only the clocks tell which
-    one is newer, so it is also so for a backup with a later date, unless the chosen one's computer had replaced its maker.
+    one is newer, so it is also so for a backup with a later date, unless the chosen one's maker replaces its maker.
     """
     snapshots = await find_snapshots(connection)
     late = {one.id for one in await find_all_late_backups(connection, snapshots)}

@@ -25,7 +25,7 @@ from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevice
 from capsa.core.control.commands import Heads, HeadsReply
-from capsa.core.copies.grades import FileCount, GradeSummary, LostCatalog, SummarizeGrades
+from capsa.core.copies.grades import FileCount, LostCatalog
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
@@ -226,22 +226,15 @@ class CurrentContents(Contents):
                 break
         self.partial[head.device] = whole
         complete_missing = head.complete is not None and not whole
-        is_acknowledged = reply.revoked and await self._is_loss_acknowledged(head)
-        lost = is_acknowledged or reply.given_up or all(missing.values())
+        lost = reply.acknowledged or reply.given_up or all(missing.values())
         gap = Gap(head.device, reply.name, reply.revoked)
         if not lost:
             self.awaited.add(head.device)
         elif reply.revoked:
-            losses = self._acknowledged_losses if is_acknowledged else self.lost_catalogs
+            losses = self._acknowledged_losses if reply.acknowledged else self.lost_catalogs
             losses.append(LostCatalog(head.digest, gap.called))
         if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):
             self._note(gap)
-
-    async def _is_loss_acknowledged(self, head: Head) -> bool:
-        """Whether the owner has accepted the loss of a catalog. Readers then no longer wait for offline members."""
-        with suppress(UnknownKindError):
-            return head.digest in (await self._link.ask(SummarizeGrades(at_once=True), GradeSummary)).acknowledged
-        return False
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
         """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""

@@ -95,6 +95,8 @@ class DeviceReport(Message, frozen=True, array_like=True):
     merged: Ids = ()
     given_up: bool = False
     newest_merged: bool = False
+    acknowledged: bool = False
+    """Whether the owner has accepted the loss of its newest catalog, so that readers wait for no offline member."""
 
 
 class FindReleased(Message, frozen=True, array_like=True):

@@ -71,6 +71,7 @@ class CatalogHandlers(Component):
         self._gossiper = peers.gossiper
         self._fetcher = replication.fetcher
         self._releases = replication.releases
+        self._last_count = replication.last_count
         self._offers = peers.members.offers
         self._deciding = asyncio.Lock()
         self.head_lock = HeadLock()
@@ -229,6 +230,7 @@ class CatalogHandlers(Component):
         return h.ReleasedFound(tuple(index for index, claim in enumerate(claims) if claim in released)), ()
 
     async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
+        acknowledged = (await self._last_count.recall()).acknowledged
         device, chain = NodeId(message.device), self._members.chain.own
         record, earlier = self._members.record(device), self._members.earlier_heads(device)
         newest_heads = [head for head, _ in self._members.own_newest()]
@@ -243,6 +245,7 @@ class CatalogHandlers(Component):
             merged=tuple(head.digest for head in earlier if self._members.has_merged(head)),
             given_up=self._members.has_given_up(device),
             newest_merged=any(self._members.has_merged(head) for head in newest_heads if head.device == device),
+            acknowledged=any(head.digest in acknowledged for head in newest_heads if head.device == device),
         ), ()
 
     def _parse_head(self, signed: bytes) -> Head:
