@@ -58,7 +58,8 @@ def test_a_replacement_comes_after_late_backups_with_higher_lamport_times():
         backup(C, 12, {A: 5, B: 8}),
         backup(OTHER, 51),
     ]
-    assert sorted(backups[::-1], key=run_order(backups)) == backups
+    newest_first = backups[::-1]
+    assert sorted(newest_first, key=run_order(backups)) == backups
 
 
 def test_a_restored_folder_inherits_the_vector_of_its_backup():

@@ -80,7 +80,8 @@ class LastCount(Component):
         async with self._writing:
             before = await self.recall()
             after = replace(before, acknowledged=tuple(dict.fromkeys((*before.acknowledged, *heads)))[-LIST_MAX:])
-            await self._save_value(_KEPT, after)
+            if after != before:
+                await self._save_value(_KEPT, after)
             self._kept = after
 
     async def may_lack_catalogs(self) -> bool:
