@@ -557,7 +557,8 @@ def moment_if(seconds: float) -> datetime | None:
 
 def copies_of(counted: VersionCopies | Stored) -> Copies:
     """Return the copies of a version as programs see them."""
-    return Copies(counted.durable, counted.wanted, counted.offline)
+    wanted = counted.needed if isinstance(counted, VersionCopies) else counted.wanted
+    return Copies(counted.durable, wanted, counted.offline)
 
 
 def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_id: bool = True) -> File:

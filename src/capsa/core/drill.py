@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from enum import StrEnum
 from itertools import islice
 from typing import Annotated, Final
@@ -85,13 +85,17 @@ class Drill(Struct, frozen=True):
     """The names of those that could not be read, and were not tried."""
     lost_catalogs: tuple[str, ...] = ()
     """The names of the revoked computers whose files could not be tried, because their catalogs are lost."""
+    partial_targets: tuple[str, ...] = ()
+    """The names of the targets that have passed for this computer's files, but lack some of the owner's other files."""
 
 
-def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[str]) -> Drill:
+def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[str], partial: Container[str]) -> Drill:
     """Add the drills of targets, by their names, to that of the members, which has passed or found no other node.
 
     Damage on any target fails the drill. A target that is behind or absent does so only if nothing else has passed.
+    `partial` has the names of the targets that are not meant to have the files of all of the owner's computers.
     """
+    passed = [name for name, one in tried.items() if one.outcome is Outcome.PASSED]
     order = (Outcome.LOST, Outcome.PASSED, Outcome.UNREACHABLE, Outcome.WAITING, Outcome.EMPTY)
     drills = [members, *tried.values()]
     chosen = next((one for outcome in order for one in drills if one.outcome is outcome), Drill(Outcome.ABSENT))
@@ -100,7 +104,8 @@ def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[st
         chosen,
         missing=sum(one.missing for one in drills),
         missed=tuple(missed[:NAMED_MAX]),
-        targets=tuple(name for name, one in tried.items() if one.outcome is Outcome.PASSED),
+        targets=tuple(name for name in passed if name not in partial),
+        partial_targets=tuple(name for name in passed if name in partial),
         absent_targets=tuple(absent),
     )
 

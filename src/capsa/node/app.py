@@ -128,7 +128,7 @@ class Node:
         targets = None
         if self._places is not None:
             targets = TargetKeeper(context, peers, replication, maintenance, self._places)
-            await targets.registry.open()
+            await targets.open()
 
         def stores_remotely() -> bool:
             has_bucket = targets is not None and any(one.address.is_bucket for one in targets.registry.records.values())

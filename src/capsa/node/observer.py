@@ -63,7 +63,9 @@ class NodeObserver(Component):
                 line.is_present,
                 is_ready=line.is_current and not line.is_busy,
                 contents=describe_contents(
-                    lacks_snapshots=bool(line.lacks), may_lack_inherited=line.may_lack_inherited
+                    lacks_snapshots=bool(line.lacks),
+                    may_lack_inherited=line.may_lack_inherited,
+                    lacks_other_computers=line.lacks_other_computers,
                 ),
             )
             for line in lines

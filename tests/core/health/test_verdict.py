@@ -13,7 +13,8 @@ from capsa.core.copies.grades import FileCount, Grade, GradeSummary, Marks
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
-from capsa.core.health.files import FileFacts, Safety, tell_end
+from capsa.core.health.files import FileFacts, Safety
+from capsa.core.health.sentences import tell_end
 from capsa.core.health.verdict import HealthFacts, judge
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.text.times import tell_since

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
 import re
 import shlex
 import shutil
-from contextlib import contextmanager
 from unittest.mock import AsyncMock
 
 import pytest
 
-from capsa import Client, create_home
+from capsa import Client
 from capsa.api.backup import pipeline
 from capsa.api.drill.record import read_drills
 from capsa.api.drill.unattended import UnattendedDrill
-from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
-from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import foresee
 from capsa.api.schedule.run import keep_folder
 from capsa.api.targets import addresses
@@ -26,90 +21,18 @@ from capsa.client.listings.pages import ListingPages
 from capsa.core.drill import Outcome
 from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
 from capsa.errors import DiskError, NotFoundError
-from capsa.faces.cli import main
 from capsa.node.targets.site import Site
-from tests.faces.cli.inprocess import Capsa, run_well
+from tests.faces.cli.disk_owner import FILM, Computer, delete, rot, truncate
+from tests.faces.cli.inprocess import run_well
 from tests.faces.cli.networks import start, until_alive
-from tests.node.network import noise
 
 pytestmark = pytest.mark.full
-FILM = noise(300_000)
-
-
-class Computer(Capsa):
-    """The only computer of a network, with a folder `docs` and a disk `usb`."""
-
-    def __init__(self, folder, capsys):
-        super().__init__(folder / "home", capsys)
-        self.docs, self.usb = folder / "docs", folder / "usb"
-        self.phrase = create_home(self.home, name="Ann", copies=1).phrase
-        self.usb.mkdir()
-        self.docs.mkdir()
-        (self.docs / "film").write_bytes(FILM)
-        (self.docs / "note").write_text("one")
-
-    def back_up(self, *options):
-        assert self("backup", str(self.docs), "--to", str(self.usb), *options)[0] == 0, self.stderr
-
-    def back_up_unplugged(self):
-        (self.docs / "note").write_text("a second one")
-        with self.unplugged():
-            assert self("backup", str(self.docs))[0] == 4
-
-    def last(self, *words):
-        code, documents = self(*words)
-        return code, documents[-1]
-
-    def text(self, *words):
-        """What a person reads, in one line."""
-        main(["--home", str(self.home), *words])
-        return " ".join(" ".join(self._capsys.readouterr()).split())
-
-    def call(self, work):
-        async def connected():
-            async with connect_home(self.home, unlock=unlock_with(None)) as connection:
-                return await work(connection)
-
-        return asyncio.run(connected())
-
-    @contextmanager
-    def unplugged(self):
-        away = self.usb.rename(self.usb.with_name("away"))
-        yield
-        away.rename(self.usb)
-
-    def restored_film(self):
-        out = self.docs.with_name("out")
-        assert self("get", "docs/film", "-o", str(out))[0] == 0, self.stderr
-        return out.read_bytes()
 
 
 @pytest.fixture
 def ann(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(addresses, "disk_of", lambda path: path.name == "usb")
     return Computer(tmp_path, capsys)
-
-
-def largest_segment(folder):
-    found = (path for path in folder.rglob("*") if path.parent.name == "segments")
-    return max(found, key=lambda path: path.stat().st_size)
-
-
-def rot(folder):
-    """Change a byte of the film, but neither the size nor the time of its file."""
-    path = largest_segment(folder)
-    before, data = path.stat(), bytearray(path.read_bytes())
-    data[len(FILM) // 2] ^= 1
-    path.write_bytes(data)
-    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
-
-
-def delete(folder):
-    largest_segment(folder).unlink()
-
-
-def truncate(folder):
-    os.truncate(largest_segment(folder), len(FILM) // 2)
 
 
 # --- verify and repair
@@ -426,7 +349,8 @@ def test_commands_name_the_target_in_place_of_missing_copies(ann):
 
 def test_a_target_on_the_same_disk_counts_for_nothing(ann, monkeypatch):
     monkeypatch.setattr(addresses, "disk_of", lambda path: 1)
-    ann.back_up()
+    assert ann("backup", str(ann.docs), "--to", str(ann.usb))[0] == 4
+    assert ann("verify")[0] == 4
     assert not ann.last("snapshots")[1]["complete"]
     assert "this disk only" in ann.text("doctor")
     assert ann("wait", "--timeout", "1s")[0] == 4

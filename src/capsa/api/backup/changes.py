@@ -13,7 +13,7 @@ from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.results import Copies, remote_copies
-from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.listing import ask_coverage
 from capsa.client.changes.additions import FolderState, find_added, read_state
 from capsa.client.copies.counts import each_copies
 from capsa.client.encode.shedder import can_be_shed
@@ -113,8 +113,9 @@ class FolderChanges:
         is_troubled = status.underreplicated or status.away or status.damaged or status.failure or status.joining
         facts = connection.facts
         wanted = Redundancy(facts.copies if rule.copies is None else facts.copy_rule.goal(rule.copies)).wanted
-        is_alone = await ask_sole_targets(connection) and not (status.damaged or status.failure or status.joining)
-        if is_alone and local_copy is not self._cached.has_remote:  # no comparison could bring further copies
+        is_intact = not (status.damaged or status.failure or status.joining)
+        if is_intact and local_copy is not self._cached.has_remote and (await ask_coverage(connection)).replace_members:
+            # No comparison could bring further copies: the update of the targets makes them.
             unchanged.copies, unchanged.remote = Copies(1, wanted), 0 if local_copy else unchanged.size
             return unchanged
         if local_copy and not (is_troubled or self._cached.has_remote):

@@ -147,7 +147,7 @@ class BackupSummary(Struct):
     target: str = ""
     """The id of the target that was named."""
     alone: bool = False
-    """Whether the network has no other node. Then a target that has everything is enough."""
+    """Whether the network has no other node."""
     remote_copies: Copies | None = None
     """As `copies`, without the local copy."""
     placeholders: int = 0
@@ -156,6 +156,8 @@ class BackupSummary(Struct):
     """Those of them that have no stored version, or an outdated one; and all folders among them."""
     unacknowledged: int = 0
     """How many of those the owner has not accepted with `capsa acknowledge`. They make the exit code 1."""
+    has_enough_targets: bool | None = None
+    """Whether the targets that have the backup are enough; None unless targets take the place of members."""
 
     @property
     def exit_code(self) -> int:
@@ -164,7 +166,7 @@ class BackupSummary(Struct):
             return 1
         if any(one.id == self.target and one.state != "current" for one in self.targets):
             return 1
-        if self.alone and self.targets:
-            return 0 if any(one.state == "current" for one in self.targets) else 4
+        if self.has_enough_targets is not None:
+            return 0 if self.has_enough_targets else 4
         is_short = (self.copies and not self.copies.complete) or (self.snapshot and self.snapshot.lacking)
         return 4 if is_short else 0

@@ -23,7 +23,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
-from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.listing import ask_coverage
 from capsa.core.health.mass_changes import FolderChange
 from capsa.core.snapshots.runs import Tally
 from capsa.errors import CapsaError
@@ -144,7 +144,7 @@ class _Ending(Struct):
 
     async def _wait_for_copies(self) -> None:
         pause = await ask_pause(self.connection)
-        if not (pause.paused_until or pause.pause_reason) and not await ask_sole_targets(self.connection):
+        if not (pause.paused_until or pause.pause_reason) and not (await ask_coverage(self.connection)).replace_members:
             began, seconds = loop_time(), min(_COPIES_S, self.order.rule.every / _WAITING_SHARE)
             self.order.on_stage("copying", None)
             await wait_for_copies(self.connection, (), seconds, unless_full=True)

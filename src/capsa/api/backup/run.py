@@ -21,9 +21,9 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.file_warnings import note_file_warnings
-from capsa.api.snapshots.listing import check_snapshot
+from capsa.api.snapshots.listing import check_snapshot, is_on_enough_targets
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
-from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.listing import ask_coverage, ask_targets, warn_of_overdue_targets
 from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.ids import NodeId
@@ -59,6 +59,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                 await name_holders(connection, done)
             if not order.is_interim:  # before the hook, which may unmount the disk
                 await update_targets_after(connection, order, done)
+                done = await _replace_lost_data(connection, order, done)
                 done = await _fill_from_folder(connection, order, done)
         except CapsaError as error:
             failure = error
@@ -120,7 +121,7 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
         connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress, on_stage=ignore_stage)
     )
     if first.snapshot is None or again.snapshot is None:
-        return first
+        return first if first.snapshot else again
     is_first_listing_lost = again.new > again.files - first.files + again.gone  # every file seemed new
     if is_first_listing_lost:
         again.new, again.changes = max(0, again.files - first.files), {}
@@ -139,10 +140,28 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
     )
 
 
+async def _replace_lost_data(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> BackupSummary:
+    """Store files again if the update of a target has found that their only copy is gone from it.
+
+    The run fails if its snapshot still cannot be restored after that.
+    """
+    if done.failed or not done.targets or not (await glance_at_losses(connection)).are_suspected:
+        return done
+    if done.snapshot is not None and not await _find_late_damage(connection, done):
+        return done
+    if order.rule.stdin_from:  # the command is not run twice
+        return done
+    first, done = done.targets, await _run_again(connection, order, done)
+    await update_targets_after(connection, order, done)
+    done.targets = tuple(one.after(first) for one in done.targets)
+    await _find_late_damage(connection, done)
+    return done
+
+
 async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> BackupSummary:
     """Store files again that a target lacks, because their content has left for another one that is absent."""
     short = [one.id for one in done.targets if one.state == "failed" and one.elsewhere]
-    if not short or not done.alone or done.failed or order.rule.stdin_from:
+    if not short or done.has_enough_targets is None or done.failed or order.rule.stdin_from:
         return done
     async with relying_only_on(connection, short[0]):
         done = await _run_again(connection, order, done)
@@ -152,16 +171,23 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
 
 
 async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
-    """Update the targets that are present, and add the outcomes to a summary."""
+    """Update the targets that are present, and add to a summary what that has achieved."""
     if await ask_targets(connection):
         order.on_stage("targets", None)
     done.targets = tuple(await sync_targets(connection, progress=order.on_copying))
-    if done.targets and not order.rule.stdin_from:
-        for name in await note_shared_disks(connection, Path(order.rule.folder)):
-            done.warnings += (f"{name} is on the same disk as {order.rule.key}, and would be lost with it.",)
     done.target, done.alone = order.target, connection.facts.members < 2
-    if done.snapshot and done.alone and any(one.state == "current" and not one.same_disk for one in done.targets):
-        done.snapshot = replace(done.snapshot, lacking=0)
+    if not done.targets:
+        return
+    warnings = await warn_of_overdue_targets(connection)
+    if not order.rule.stdin_from:
+        names = await note_shared_disks(connection, Path(order.rule.folder))
+        warnings += [f"{name} is on the same disk as {order.rule.key}, and would be lost with it." for name in names]
+    done.warnings = tuple(dict.fromkeys((*done.warnings, *warnings)))
+    if (coverage := await ask_coverage(connection)).replace_members:
+        done.has_enough_targets = await is_on_enough_targets(connection, done.snapshot, coverage)
+        if done.snapshot is not None:
+            lacking = 0 if done.has_enough_targets else max(1, done.snapshot.lacking)
+            done.snapshot = replace(done.snapshot, lacking=lacking)
 
 
 async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:

@@ -6,6 +6,7 @@ from collections import Counter
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.catalog.lookup import find_version
 from capsa.api.home.connection import HomeConnection
@@ -13,9 +14,10 @@ from capsa.api.home.node_status import ask_peers
 from capsa.api.results import File, VersionCopies, file_of, moment_if
 from capsa.api.targets.listing import ask_targets
 from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.replication import locate_versions
 from capsa.client.copies.verification import count_holdings, find_copies, find_holdings
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import Spellings, spellings
-from capsa.core.health.targets import has_version
 from capsa.core.ids import NodeId, format_id
 from capsa.core.text.times import moment
 
@@ -57,11 +59,9 @@ class FileProof(Struct, frozen=True):
     proven: tuple[Holder, ...]
     silent: tuple[Holder, ...]
     targets: tuple[str, ...] = ()
-    """The names of the targets that had it at their last update."""
+    """The names of the targets that count for it."""
     only_on_targets: int = 0
     """How many blocks have no local copy, though `copies` count them as this computer's."""
-    is_alone: bool = False
-    """Whether the network has no other node."""
     unchecked: tuple[str, ...] = ()
     """The names of the nodes that did not answer, if fewer copies were proven than are wanted."""
 
@@ -95,11 +95,18 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
         if line.node not in holdings.holders
     )
     copies = recorded if own or recorded.counted else await count_holdings(link, found, holdings, home=home)
-    targets = tuple(line.name for line in await ask_targets(connection) if has_version(line, found))
-    is_alone, unchecked = peers.keys() <= {home}, holdings.silent.values() if holdings.least < copies.wanted else ()
-    return FileProof(
-        copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, is_alone, (*unchecked,)
-    )
+    targets, has_enough = await _find_targets(connection, found)
+    copies = replace(copies, is_safe_on_targets=has_enough and copies.durable > 0)
+    unchecked = tuple(holdings.silent.values()) if holdings.least < copies.wanted else ()
+    return FileProof(copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, unchecked)
+
+
+async def _find_targets(connection: HomeConnection, version: VersionEntry) -> tuple[tuple[str, ...], bool]:
+    """Return the names of the targets that count for a version, and whether they are enough in place of members."""
+    if not (lines := await ask_targets(connection)):
+        return (), False
+    [found] = await locate_versions(connection.link, [version], home=connection.home.node)
+    return tuple(line.name for line in lines if line.id in found.targets), bool(found.has_enough_targets)
 
 
 async def find_holders(connection: HomeConnection, key: str, version: str | None) -> Holders:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
-from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.listing import ask_coverage
 from capsa.core.copies.outlook import CopyOutlook
 
 __all__ = ["CopyOutlook", "ask_outlook"]
@@ -20,5 +20,5 @@ async def ask_outlook(connection: HomeConnection) -> CopyOutlook:
         is_serving=status.serving,
         is_shut_out=status.shut_out,
         is_paused=bool(pause.paused_until or pause.pause_reason),
-        has_targets=bool(await ask_sole_targets(connection)),
+        has_targets=(await ask_coverage(connection)).replace_members,
     )

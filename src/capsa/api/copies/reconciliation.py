@@ -17,11 +17,12 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
-from capsa.api.targets.listing import ask_sole_targets, ask_targets
+from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
 from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import do_all_answer, glance_at_summary
+from capsa.client.needs.count import Grading
 from capsa.client.needs.unneeded import ClaimSweeper, Swept
 from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import ignore_progress
@@ -29,6 +30,7 @@ from capsa.client.snapshots.earlier_versions import EarlierVersions
 from capsa.client.snapshots.renewal import Renewal, if_possible
 from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
+from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.files.names import as_key
 from capsa.core.health.targets import advise_other_disk
@@ -49,7 +51,7 @@ async def verify_and_count(
     other node, damaged local blocks are restored from them at once: the health status would call these lost.
     """
     targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
-    repair = bool(targets and await ask_sole_targets(connection))
+    repair = (await ask_coverage(connection)).replace_members
     report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
     if not as_key(key):
         report.lost_catalogs = await find_lost_catalogs(connection)
@@ -62,8 +64,8 @@ async def verify_and_count(
 async def _add_targets(connection: HomeConnection, report: CopyReport, targets: Sequence[TargetUpdate]) -> CopyReport:
     """Add the outcomes of the targets to a report. An absent one that has everything counts, like offline nodes."""
     rewritten = sum(one.repaired for one in targets)
-    sole = await ask_sole_targets(connection) if targets else ()
-    restored = max(0, report.corrupt - report.missing) if sole else 0  # the node fetched these from a target
+    coverage = await ask_coverage(connection)
+    restored = max(0, report.corrupt - report.missing) if coverage.replace_members else 0  # fetched from a target
     lines = await ask_targets(connection) if targets else ()
     absent = tuple(line.name for line in lines if not line.is_present)
     unchecked = len(report.damaged_snapshots) if absent else 0  # their lists of files may be on those targets
@@ -78,8 +80,19 @@ async def _add_targets(connection: HomeConnection, report: CopyReport, targets: 
         corrupt=report.corrupt + rewritten,
         repaired=report.repaired + rewritten + restored,
         targets=tuple(targets),
-        needs_target=bool(sole) and not any(line.is_current and not line.lacks for line in sole),
+        needs_target=coverage.replace_members and not await _are_targets_enough(connection, coverage),
     )
+
+
+async def _are_targets_enough(connection: HomeConnection, coverage: TargetCoverage) -> bool:
+    """Whether the targets, which take the place of members, are enough for all needed data."""
+    if coverage.has_enough or not coverage.has_catalog:
+        return coverage.has_enough
+    needed = await NeededData.open(connection.link, await connection.contents())
+    async for graded in Grading(needed, with_targets=True).grade(needed.everything()):
+        if any(replication.has_enough_targets is False for _, replication in graded):
+            return False
+    return True
 
 
 async def repair_copies(
@@ -93,7 +106,7 @@ async def repair_copies(
     if as_key(key) and release_unneeded:
         raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
     targets = await update_targets(connection, check=True, progress=observers.get("progress", ignore_progress))
-    deep = bool(targets and await ask_sole_targets(connection))  # no holder's proof would reveal local damage
+    deep = (await ask_coverage(connection)).replace_members  # no holder's proof would reveal local damage
     if as_key(key):
         report = await verify_copies(connection, key, deep=deep, repair=True, **observers)
         return await _add_targets(connection, report, targets)

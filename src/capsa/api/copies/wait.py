@@ -9,15 +9,15 @@ from contextlib import suppress
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
-from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.client.copies.counts import VersionCopies, each_copies
+from capsa.client.copies.replication import ask_summary, locate_versions
 from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.files.names import Spellings
-from capsa.core.health.targets import has_version, protecting
 from capsa.errors import RefusedError, UnknownKindError
 from capsa.runtime import loop_time
 
@@ -87,31 +87,41 @@ async def _wait_for_targets(
 ) -> int | None:
     """Update targets as they are plugged in, until these versions, by default all, are on one; return how many are not.
 
-    Returns None unless targets on other disks take the place of holders.
+    Returns None unless targets take the place of members.
     """
-    short, tried, deadline = None, set[str](), None if timeout is None else loop_time() + timeout
+    short, failed, deadline = None, set[str](), None if timeout is None else loop_time() + timeout
     async for _ in looks(timeout):
-        if not (lines := [line for line in await ask_sole_targets(connection) if not line.shares_disk]):
+        if not (await ask_coverage(connection)).replace_members:
             return None
-        if due := [line.id for line in lines if not line.is_current and line.id not in tried]:
+        lines = await ask_targets(connection)
+        if due := [line.id for line in lines if not line.is_current and line.id not in failed]:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(deadline):
-                    tried |= {one.id for one in await update_targets(connection, due) if one.state == "failed"}
-            lines = [line for line in await ask_sole_targets(connection) if not line.shares_disk]
-        sound = [line for line in lines if not line.failure]
-        lacking = [version for version in versions if not protecting(sound, version)]
-        having = [
-            line.name
-            for line in sound
-            if (all(has_version(line, one) for one in versions) if versions else line.is_current)
-        ]
-        if having:
+                    failed |= {one.id for one in await update_targets(connection, due) if one.state == "failed"}
+        lacking, having = await _locate_on_targets(connection, versions)
+        if not lacking:
             on_targets(having, True)
             return 0
         if short is None:
-            on_targets([line.name for line in lines], False)
-        short = max(1, len(lacking))
+            on_targets([line.name for line in lines if not line.shares_disk] or [line.name for line in lines], False)
+        short = lacking
     return short
+
+
+async def _locate_on_targets(connection: HomeConnection, versions: Sequence[VersionEntry]) -> tuple[int, list[str]]:
+    """Return how many versions are on too few targets, and the names of the targets that have all of them.
+
+    Without versions, all of the owner's data counts as one.
+    """
+    link, lines = connection.link, await ask_targets(connection)
+    coverage = (await ask_summary(link)).targets
+    if not versions:
+        return int(not coverage.has_enough), [line.name for line in lines if line.id in coverage.complete]
+    found = await locate_versions(link, versions, home=connection.home.node)
+    having = [
+        line.name for line in lines if line.id in coverage.complete or all(line.id in one.targets for one in found)
+    ]
+    return 0 if coverage.has_enough else sum(not one.has_enough_places for one in found), having
 
 
 async def list_short(connection: HomeConnection) -> AsyncIterator[VersionCopies]:

@@ -99,4 +99,5 @@ async def _try_all(
             absent.append(line.name)
         lost |= trial.suspects
     await connection.link.ask(EndDrill(), Done)
-    return with_targets(members, tried, absent), lost
+    lacking = {line.name for line in lines if line.lacks_other_computers}
+    return with_targets(members, tried, absent, lacking), lost

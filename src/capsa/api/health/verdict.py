@@ -35,12 +35,12 @@ from capsa.client.needs.count import count_files
 from capsa.core.catalog.heads import Head
 from capsa.core.control.claims import BinShare, BinShares, DescribeBin
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply
-from capsa.core.copies.grades import Grade, GradeSummary
+from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
-from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check, weigh
+from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check
 from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.targets import check_targets
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
@@ -141,6 +141,7 @@ async def assess(connection: HomeConnection, patience: float | None = PATIENCE_S
 
 async def _assess(connection: HomeConnection, patience: float | None) -> Assessment:
     link, home, locked, keys = connection.link, connection.home, connection.opened is None, None
+    targets = await ask_targets(connection, look=True)  # first, since what it finds can make the last count outdated
     summary, findings = await _count(connection, patience)
     status, now = await ask_status(link), connection.clock.now()
     heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or summary is None else []
@@ -163,7 +164,9 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
     binned = await _find_binned(connection) if status.refusing else None
-    targets, local_now = await ask_targets(connection, look=True), moment(now).astimezone()
+    if targets:  # reading the catalog may have met damage on them
+        targets = await ask_targets(connection)
+    local_now = moment(now).astimezone()
     findings += check_targets(targets, local_now, overdue_days(connection)) if targets else []
     left = targets_left_behind(home.root, targets)
     findings += [Finding("target", Level.WARNING, one.sentence, one.advice) for one in left]
@@ -178,11 +181,11 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
         targets,
         pause_reason=reason,
     )
-    if status.blocks and judge_files(facts, local_now).safety is Safety.EMPTY:
+    if status.blocks and judge_files(facts).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_guests(connection))
     can_recover = await _can_recover(connection)
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
-    described = tuple(await describe_targets(connection, targets)) if targets else ()
+    described = tuple(await describe_targets(connection, targets, summary)) if targets else ()
     return Assessment(verdict, facts, keys, moment_if(drills.passed), described)
 
 

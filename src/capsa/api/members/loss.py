@@ -16,18 +16,20 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import LastCopies, Loss, peer_of
-from capsa.api.targets.listing import ask_sole_targets
+from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, list_binned
 from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies
 from capsa.client.copies.forecast import Remains, forecast, prove_remains
+from capsa.client.copies.replication import ask_replication, locate_versions
 from capsa.client.link import HomeLink
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
 from capsa.core.control.status import Holders
+from capsa.core.control.targets import TargetLine
 from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
@@ -80,26 +82,55 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     staying = [peer for peer in peers if peer.node not in nodes]
     holders = None if home in nodes else sum(peer.node != home and peer.capacity > 0 for peer in staying)
     count = LossCount(holders=holders)
-    needed, targets = await NeededData.open(link, contents), await ask_sole_targets(connection)
+    needed, targets = await NeededData.open(link, contents), protecting(await ask_targets(connection))
     async for batch in abatched(_kept_versions(needed), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
-        for (version, kind), left in zip(batch, found, strict=True):
-            copies = len(protecting(targets, version)) if left.readable and not left.copies.present else 0
-            count.add(Remains(VersionCopies(version, copies, copies)) if copies else left, kind)
+        for (_, kind), left in zip(batch, await _add_targets(connection, found, targets), strict=True):
+            count.add(left, kind)
     others, whole = await find_last_copies(link, nodes)
     going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
     out_of_reach = needed.select(needed.pages.out_of_reach)
     unlisted = len({*contents.gaps, *(one.device for one in out_of_reach)})
-    # The catalog and the snapshots of a target's last update can be recovered.
-    metadata = 0 if protecting(targets) else await _count_last_metadata(needed, nodes, count.silent)
+    metadata = await _count_last_metadata(needed, nodes, targets, count.silent)
     loss = replace(count.result(), nodes=going, others=others, others_counted=whole)
     return replace(loss, unlisted=unlisted, metadata=metadata)
 
 
-async def _count_last_metadata(needed: NeededData, nodes: Collection[NodeId], silent: set[str]) -> int:
-    """Return how many blocks of metadata are on these nodes, and on no other that answers; add to the `silent`."""
-    count = 0
-    async for blocks in abatched((need.block async for need in needed.everything() if need.version is None), LIST_MAX):
+async def _add_targets(
+    connection: HomeConnection, found: Sequence[Remains], targets: Sequence[TargetLine]
+) -> Sequence[Remains]:
+    """Count these independent targets as the copies of those versions that would be left on no node that answers."""
+    versions = [left.copies.version for left in found if not left.copies.present]
+    if not targets or not versions:
+        return found
+    located = await locate_versions(connection.link, versions, home=connection.home.node)
+    replications = {version.claim: one for version, one in zip(versions, located, strict=True)}
+
+    def add(left: Remains) -> Remains:
+        version = left.copies.version
+        if (replication := replications.get(version.claim)) is None:
+            return left
+        copies = sum(line.id in replication.targets for line in targets)
+        wanted = copies if replication.has_enough_targets else max(copies, left.copies.wanted)
+        return Remains(VersionCopies(version, copies, wanted)) if copies else left
+
+    return [add(left) for left in found]
+
+
+async def _count_last_metadata(
+    needed: NeededData, nodes: Collection[NodeId], targets: Sequence[TargetLine], silent: set[str]
+) -> int:
+    """Return how many blocks of metadata are on these nodes, and on no other node that answers or independent target.
+
+    The names of the nodes that may have them, too, are added to `silent`.
+    """
+    count, independent = 0, {line.id for line in targets}
+    async for needs in abatched((need async for need in needed.everything() if need.version is None), LIST_MAX):
+        known = await ask_replication(needed.link, (need.claim for need in needs)) if targets else {}
+        if not (
+            blocks := [one.block for one in needs if not known or independent.isdisjoint(known[one.claim].targets)]
+        ):
+            continue
         answers = await ask_holders(needed.link, Holders(tuple(blocks)))
         last = sum(1 for holders in map(answers.holders, range(len(blocks))) if holders and holders.issubset(nodes))
         silent.update(answers.silent_names(nodes) if last else ())

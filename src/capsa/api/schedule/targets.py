@@ -69,12 +69,13 @@ async def stop_using_target(
     *,
     force: bool = False,
     progress: Progress = ignore_progress,
+    on_loss: Callable[[str], None] = lambda sentence: None,
 ) -> Target:
     """Do as `remove_target`, or forget a target of a revoked computer. Only the latter calls `unlock` for the keys."""
     if isinstance(found := await find_removable(connection, name), OtherTarget):
         await _forget(connection if connection.opened is not None else await unlock(), found.id)
         return Target.of_other(found)
-    removed = await remove_target(connection, found.id, force=force, progress=progress)
+    removed = await remove_target(connection, found.id, force=force, progress=progress, on_loss=on_loss)
     if connection.opened is not None:
         with suppress(CapsaError):  # a target that was only recovered from is not in this computer's record yet
             if any(one.id == removed.id and one.is_left_behind for one in (await list_backups(connection)).targets):

@@ -11,12 +11,13 @@ from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.targets.listing import ask_sole_targets, ask_targets, lacking_snapshots
+from capsa.api.targets.listing import ask_targets
 from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
-from capsa.client.needs.count import grade_snapshots
+from capsa.client.needs.count import Grading, grade_snapshots
+from capsa.core.copies.grades import TargetCoverage
 from capsa.core.files.names import Spellings
-from capsa.core.health.targets import protecting, unchecked_targets
+from capsa.core.health.targets import unchecked_targets
 from capsa.core.ids import format_id
 from capsa.core.snapshots.rules import COMPLETE, DAMAGED
 from capsa.core.snapshots.runs import PINNED
@@ -125,21 +126,41 @@ async def _read_all(connection: HomeConnection) -> list[StoredSnapshot]:
 
 async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> list[Snapshot]:
     """Return all snapshots, or those that may show a `folder`, the oldest first."""
-    link, damaged, without_listing = connection.link, set[str](), set[str]()
+    link, without_listing = connection.link, set[str]()
     found = [*await find_snapshots(connection), *await find_unreadable(connection)]
     found = [one for one in found if not folder or any(shows(one, key) for key in folder)]
+    listed = [Snapshot.of(one) for one in found]
     with suppress(UnknownKindError):
         summary = await ask_summary(link)
         is_doubtful = summary.suspects_loss or summary.searching or summary.unchecked
-        if is_doubtful or any(one.record.lacking for one in found):
-            grading = await grade_snapshots(link, await connection.contents(), found)
-            damaged, without_listing = {one.id for one in grading.damaged}, {one.id for one in grading.without_listing}
-    listed = [replace(Snapshot.of(one), damaged=True) if one.id in damaged else Snapshot.of(one) for one in found]
-    for line in protecting(await ask_sole_targets(connection)):
-        lacks = lacking_snapshots(connection, line, found)
-        listed = [one if one.id in lacks else replace(one, lacking=0) for one in listed]
+        if is_doubtful or summary.targets.replace_members or any(one.lacking for one in listed):
+            grading = await grade_snapshots(link, await connection.contents(), found, with_targets=True)
+            without_listing = {one.id for one in grading.without_listing}
+            listed = await _apply_grades(connection, listed, grading, summary.targets)
     listed = await allow_for_targets(connection, listed, without_listing)
     return sorted(listed, key=lambda one: (not one.imported, one.created))
+
+
+async def _apply_grades(
+    connection: HomeConnection, snapshots: Sequence[Snapshot], grading: Grading, coverage: TargetCoverage
+) -> list[Snapshot]:
+    """Return these snapshots with what a grading has found.
+
+    A snapshot's record counts only copies at members, so the grading corrects that where targets take their place.
+    """
+    copies, sole_targets = grading.copies(), grading.find_sole_targets()
+    lines = await ask_targets(connection) if sole_targets else ()
+
+    def apply(snapshot: Snapshot) -> Snapshot:
+        if coverage.replace_members:
+            has_enough = coverage.has_enough or copies[snapshot.id] == COMPLETE
+            snapshot = replace(snapshot, lacking=0 if has_enough else max(1, snapshot.lacking))
+        if copies[snapshot.id] == DAMAGED:
+            return replace(snapshot, damaged=True)
+        having = sole_targets.get(snapshot.id, ())
+        return replace(snapshot, unchecked=tuple(line.name for line in lines if line.id in having))
+
+    return [apply(one) for one in snapshots]
 
 
 async def allow_for_targets(
@@ -170,3 +191,12 @@ async def check_snapshot(connection: HomeConnection, made: Snapshot) -> Snapshot
         (await grade_snapshots(connection.link, await connection.contents(), stored)).copies().get(made.id, COMPLETE)
     )
     return replace(made, lacking=made.lacking or int(copies != COMPLETE), damaged=copies == DAMAGED)
+
+
+async def is_on_enough_targets(connection: HomeConnection, made: Snapshot | None, coverage: TargetCoverage) -> bool:
+    """Whether the targets, which take the place of members, are enough for a snapshot; without one, for everything."""
+    if coverage.has_enough or not coverage.has_catalog or made is None:
+        return coverage.has_enough
+    stored = [one for one in await _read_all(connection) if one.id == made.id]
+    grading = await grade_snapshots(connection.link, await connection.contents(), stored, with_targets=True)
+    return grading.copies().get(made.id) == COMPLETE

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import OtherTarget, moment_if
-from capsa.core.control.targets import ListTargets, TargetLine, Targets
-from capsa.core.health.targets import OVERDUE_DAYS, describe_target, is_overdue
+from capsa.client.copies.replication import glance_at_summary
+from capsa.core.control.targets import Condition, ListTargets, TargetLine, Targets
+from capsa.core.copies.grades import GradeSummary, TargetCoverage
+from capsa.core.health.targets import OVERDUE_DAYS, check_overdue, describe_target, find_places, is_overdue, protecting
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, UnknownKindError
@@ -37,7 +38,7 @@ class Target(Struct, frozen=True):
     updated: datetime | None
     """When it last had everything."""
     current: bool
-    """Whether it has everything now."""
+    """Whether it has all of this computer's files and snapshots now."""
     present: bool
     """Whether it was there when the node looked last."""
     busy: bool
@@ -57,17 +58,24 @@ class Target(Struct, frozen=True):
     """The short ids of this computer's snapshots that it does not have; None while the keys are locked."""
     may_lack_inherited: bool = False
     """Whether revoked computers may have stored files that are unknown here, which `current` does not count."""
+    files: int | None = None
+    """How many of the owner's current files it has; None if they were not counted since the last change."""
+    condition: str = Condition.ABSENT.value
+    """How it was found last: `present`, `absent`, `unreadable`, `damaged` or `emptied`."""
 
     @classmethod
     def of_other(cls, other: OtherTarget) -> Target:
         """Return another computer's target as one on which this computer has nothing."""
-        flags = dict.fromkeys(("current", "present", "busy", "overdue", "same_disk"), False)
         return cls(
             other.id,
             other.name,
             other.location,
             None,
-            **flags,
+            current=False,
+            present=False,
+            busy=False,
+            overdue=False,
+            same_disk=False,
             size=0,
             only_there=0,
             bin_days=0,
@@ -84,12 +92,14 @@ async def ask_targets(connection: HomeConnection, *, look: bool = False) -> tupl
     return ()
 
 
-async def ask_sole_targets(connection: HomeConnection) -> tuple[TargetLine, ...]:
-    """Return the targets while the network has no other node, and they take the place of holders; else none."""
-    if not (lines := await ask_targets(connection)):
-        return ()
-    status = await ask_status(connection.link)
-    return () if status.alive or status.suspect or status.gone else lines
+async def ask_coverage(connection: HomeConnection) -> TargetCoverage:
+    """Return what the targets have of the owner's claims, and whether they take the place of members."""
+    return (await glance_at_summary(connection.link)).targets if await ask_targets(connection) else TargetCoverage()
+
+
+async def find_recovery_targets(connection: HomeConnection) -> list[TargetLine]:
+    """Return the targets that a new computer would recover from, because there is no member to recover from."""
+    return protecting(await ask_targets(connection)) if (await ask_coverage(connection)).replace_members else []
 
 
 async def list_targets(connection: HomeConnection) -> list[Target]:
@@ -97,8 +107,11 @@ async def list_targets(connection: HomeConnection) -> list[Target]:
     return await describe_targets(connection, await ask_targets(connection, look=True))
 
 
-async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLine]) -> list[Target]:
-    """Return what the node says of targets as programs see it."""
+async def describe_targets(
+    connection: HomeConnection, lines: Sequence[TargetLine], summary: GradeSummary | None = None
+) -> list[Target]:
+    """Return what the node says of targets as programs see it. A caller who has the node's `summary` may pass it."""
+    places = find_places(lines, summary or await glance_at_summary(connection.link)) if lines else ()
     snapshots: Sequence[StoredSnapshot] | None = None
     if connection.opened is not None and not all(line.is_current for line in lines):
         from capsa.client.listings.snapshots import read_snapshots  # here, since most homes have no target
@@ -107,8 +120,8 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
             snapshots = await read_snapshots(connection.link, await connection.contents())
     now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
     targets = []
-    for line in lines:
-        lacks = None
+    for place in places:
+        line, lacks = place.line, None
         if line.is_current or snapshots is not None:
             lacks = tuple(one[:ID_SHOWN] for one in lacking_snapshots(connection, line, snapshots or ()))
         targets.append(
@@ -126,9 +139,11 @@ async def describe_targets(connection: HomeConnection, lines: Sequence[TargetLin
                 line.only_there,
                 line.bin_days,
                 line.failure,
-                describe_target(line, lacks or (), now),
+                describe_target(place, lacks or (), now),
                 lacks,
                 line.may_lack_inherited,
+                place.files,
+                line.condition.value,
             )
         )
     return targets
@@ -144,6 +159,13 @@ def lacking_snapshots(
     # Compaction writes an old snapshot again, with the same id.
     new = (one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
     return tuple(dict.fromkeys((*line.lacks, *(() if line.is_current else new))))
+
+
+async def warn_of_overdue_targets(connection: HomeConnection) -> list[str]:
+    """Return a warning with advice for each target that is overdue."""
+    now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
+    findings = (check_overdue(line, now, days) for line in await ask_targets(connection))
+    return [f"{finding.message} {finding.remedy}" for finding in findings if finding]
 
 
 def overdue_days(connection: HomeConnection) -> int:

@@ -16,9 +16,19 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
 from capsa.api.targets.inheritance import count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
+from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import offer_releases
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, TargetLine, TargetWork, Task, WorkOnTarget
+from capsa.core.control.targets import (
+    AddTarget,
+    Condition,
+    TargetAdded,
+    TargetAddress,
+    TargetLine,
+    TargetWork,
+    Task,
+    WorkOnTarget,
+)
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.targets.layout import NAME_SIZE_MAX
 from capsa.core.targets.state import state_key
@@ -71,12 +81,17 @@ class TargetUpdate(Struct, frozen=True):
     """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
     may_lack_inherited: bool = False
     """Whether revoked computers may have stored files that are unknown here."""
+    lacks_other_computers: bool = False
+    """Whether another computer of the owner has files that it does not have."""
+    warnings: tuple[str, ...] = ()
+    """What the update found to be wrong with it, even if that is repaired now."""
 
     def after(self, earlier: Sequence[TargetUpdate]) -> TargetUpdate:
         """Return this outcome, with the work of the `earlier` updates of the same target added."""
         same = [self, *(one for one in earlier if one.id == self.id)]
         copied, repaired = sum(one.copied for one in same), sum(one.repaired for one in same)
-        return replace(self, copied=copied, repaired=repaired, freed=sum(one.freed for one in same))
+        warnings = tuple(dict.fromkeys(warning for one in reversed(same) for warning in one.warnings))
+        return replace(self, copied=copied, repaired=repaired, freed=sum(one.freed for one in same), warnings=warnings)
 
 
 class ImportedTarget(Struct, frozen=True):
@@ -193,6 +208,8 @@ async def _update(
             return outcome("failed", failure=error.message, advice=error.hint)
         advice = f"{error.hint} To use a new disk in its place, run 'capsa target add FOLDER'."
         return outcome("absent", failure=error.message, advice=advice)
+    outcome = partial(outcome, warnings=_warn_of_findings(line.name, done))
+    [line] = [one for one in await ask_targets(connection) if one.id == line.id] or [line]
     if done.lacks_claims:
         failure = f"{line.name} may lack files of your revoked computers, because this computer does not have them."
         advice = (
@@ -201,14 +218,26 @@ async def _update(
         )
         return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
     if done.lacking:
-        [failure] = [one.failure for one in await ask_targets(connection) if one.id == line.id] or [""]
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
-        return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
+        return outcome("failed", done.copied, done.repaired, 0, line.failure, advice, elsewhere=done.elsewhere)
     if done.is_collection_due and may_delete is not None and await may_delete():
         with suppress(CapsaError):  # the next update tries again
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed
     outcome = partial(outcome, elsewhere=done.elsewhere, may_lack_inherited=done.may_lack_inherited)
-    return outcome("current", done.copied, done.repaired, freed)
+    return outcome("current", done.copied, done.repaired, freed, lacks_other_computers=line.lacks_other_computers)
+
+
+def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
+    """Say what an update has found to be wrong with a target. A disk or a service that loses data will do so again."""
+    warnings = []
+    if done.found_fault is Condition.EMPTIED:
+        warnings.append(f"{name} had been emptied. If that was not you, check who or which rule deletes its files.")
+    elif done.found_fault is Condition.DAMAGED:
+        warnings.append(f"{name} had lost data, or is an older copy of itself. Its disk may be failing.")
+    if done.skipped:
+        files = done.skipped[0] + f" and {done.skipped_count - 1:,} more" * (done.skipped_count > 1)
+        warnings.append(f"{name} has files that are damaged, or that capsa did not write: {files}. They were skipped.")
+    return tuple(warnings)
 
 
 async def _run_update(connection: HomeConnection, task: Task, target: str, progress: Progress) -> TargetWork:
@@ -237,21 +266,30 @@ async def note_shared_disks(connection: HomeConnection, source: Path) -> list[st
 
 
 async def remove_target(
-    connection: HomeConnection, name: str, *, force: bool = False, progress: Progress = ignore_progress
+    connection: HomeConnection,
+    name: str,
+    *,
+    force: bool = False,
+    progress: Progress = ignore_progress,
+    on_loss: Callable[[str], None] = lambda sentence: None,
 ) -> Target:
     """Stop using a target; nothing is deleted from it. Data that is only there is copied to this computer first.
 
-    If that cannot be done, the target stays, unless `force` is given: then this computer gives up that data.
+    If that cannot be done, the target stays, unless `force` is given: then this computer gives up that data, and
+    `on_loss` gets a sentence that names it.
     """
     line = named_target(await ask_targets(connection), name)
     [target] = await describe_targets(connection, [line])
     try:
         await run_task(connection, Task.REMOVE, line.id, progress=progress)
     except CapsaError as error:
+        sole_copies = await describe_sole_copies(connection, line)
         if not force:
-            error.hint = f"{error.hint} If it is permanently lost, add --force.".lstrip()
-            raise
+            hint = f"{error.hint} If it is permanently lost, add --force.".lstrip()
+            raise type(error)(f"{sole_copies} {error.message}".lstrip(), hint) from None
         await run_task(connection, Task.ABANDON, line.id)
+        if sole_copies:
+            on_loss(f"{sole_copies} A backup stores again what is still in your folders.")
     return target
 
 

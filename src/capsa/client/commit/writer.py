@@ -76,7 +76,7 @@ class Catalog:
         known = await ask_replication(self._link, (copies.version.claim for copies in proven if not copies.present))
         if known and not await do_all_answer(self._link):
             proven = [_with_offline(copies, known.get(copies.version.claim)) for copies in proven]
-            self._out_of_reach.update(claim for claim, one in known.items() if one.grade is not Grade.LOST)
+            self._out_of_reach.update(claim for claim, one in known.items() if not one.is_lost_at_nodes)
         self._given_up.update(copies.version.claim for copies in proven if not copies.durable)
         self._under_replicated.update(
             (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.durable
@@ -88,7 +88,7 @@ class Catalog:
         if not versions or not (await glance_at_summary(self._link)).suspects_loss:
             return set()
         known = await ask_replication(self._link, (version.claim for version in versions))
-        return {one.key for one in versions if known[one.claim].grade is Grade.LOST or known[one.claim].released}
+        return {one.key for one in versions if known[one.claim].is_lost_at_nodes or known[one.claim].released}
 
     async def give_up_released(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
         """Give up those versions whose claims were released, as by a removal in missing pages; return their claims.

@@ -45,11 +45,23 @@ class VersionCopies(Struct, frozen=True):
     away: tuple[AwayLine, ...] = ()
     offloaded: bool = False
     counted: bool = False
+    is_safe_on_targets: bool = False
+    """Whether targets take the place of members, and are enough for the version."""
 
     @property
     def under_replicated(self) -> bool:
-        """Whether copies are missing."""
+        """Whether copies on nodes are missing. Decisions and stored records go by this."""
         return self.durable < self.wanted
+
+    @property
+    def needed(self) -> int:
+        """Return the number of copies on nodes that reports ask for."""
+        return min(self.durable, self.wanted) if self.is_safe_on_targets else self.wanted
+
+    @property
+    def lacks_copies(self) -> bool:
+        """Whether the version is in too few places. Reports go by this."""
+        return self.durable < self.needed
 
     @property
     def present(self) -> int:
@@ -93,10 +105,20 @@ async def ask_copies(
         elsewhere = {claims[place] for place in reply.offloaded if place < len(claims)}
         # A computer that was lost may not have sent all parts of a claim.
         partial = {one.claim for one, blocks in zip(batch, reply.blocks, strict=False) if blocks < one.blocks}
+        safe = {claims[place] for place in reply.safe_on_targets if place < len(claims)}
         for version, durable, wanted, silent in zip(batch, reply.durable, reply.wanted, offline, strict=True):
             if wanted and version.claim not in partial:
                 away, offloaded = reply.away if silent else (), version.claim in elsewhere
-                found[version.claim] = VersionCopies(version, durable, wanted, silent, away, offloaded, counted=True)
+                found[version.claim] = VersionCopies(
+                    version,
+                    durable,
+                    wanted,
+                    silent,
+                    away,
+                    offloaded,
+                    counted=True,
+                    is_safe_on_targets=version.claim in safe,
+                )
     unknown: defaultdict[NodeId, list[VersionEntry]] = defaultdict(list)
     for version in versions:
         if version.claim not in found and not prove:

@@ -9,16 +9,28 @@ from itertools import islice
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.claims import ClaimBlocks, TellBlocks
-from capsa.core.control.commands import Copies, CopiesReply
+from capsa.core.control.commands import Copies, CopiesReply, Greet, Greeted
 from capsa.core.control.status import Status, StatusReply
-from capsa.core.copies.grades import Grade, GradeClaims, Grades, GradeSummary, Replication, SummarizeGrades, grade_own
+from capsa.core.control.targets import ListTargets, TargetLine, Targets
+from capsa.core.copies.grades import (
+    Grade,
+    GradeClaims,
+    Grades,
+    GradeSummary,
+    Replication,
+    SummarizeGrades,
+    TargetCoverage,
+    grade_own,
+)
 from capsa.core.copies.redundancy import CopyStatus
-from capsa.core.ids import BlockId, ClaimId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError
 
@@ -28,7 +40,7 @@ _CENSUS_PAUSE_SECONDS: Final = 1.0
 
 async def ask_summary(link: HomeLink) -> GradeSummary:
     """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
-    return await link.ask(SummarizeGrades(), GradeSummary)
+    return await _with_coverage(link, await link.ask(SummarizeGrades(), GradeSummary))
 
 
 async def wait_for_census(link: HomeLink) -> None:
@@ -43,8 +55,24 @@ async def wait_for_census(link: HomeLink) -> None:
 async def glance_at_summary(link: HomeLink) -> GradeSummary:
     """Return the summary without waiting for members. Of a node that is too old for it, assume that copies lack."""
     with suppress(UnknownKindError):
-        return await link.ask(SummarizeGrades(at_once=True), GradeSummary)
+        return await _with_coverage(link, await link.ask(SummarizeGrades(at_once=True), GradeSummary))
     return GradeSummary(Grade.SHORT)
+
+
+async def _with_coverage(link: HomeLink, summary: GradeSummary) -> GradeSummary:
+    """Complete the summary of a running node of capsa 0.4.0, which knows only whether a target is up to date."""
+    lines: Sequence[TargetLine] = ()
+    with suppress(UnknownKindError):
+        lines = (await link.ask(ListTargets(), Targets)).lines if summary.coverage is None else ()
+    if not lines or (await link.ask(Greet(), Greeted)).members > 1:
+        return summary
+    current = [line for line in lines if line.is_current]
+    has_enough = any(not line.shares_disk for line in current)
+    coverage = TargetCoverage(True, bool(current), has_enough, tuple(line.id for line in current if not line.lacks))
+    if not has_enough or summary.suspects_loss:
+        return replace(summary, coverage=coverage)
+    # That node's counts leave targets out.
+    return replace(summary, coverage=coverage, worst=Grade.SAFE, count=None, resting=not summary.unchecked)
 
 
 async def ask_replication(
@@ -58,6 +86,15 @@ async def ask_replication(
             reply = await link.ask(GradeClaims(tuple(some), least), Grades)
         found.update(zip(some, reply.details or await _estimate(link, some, reply.grades), strict=True))
     return found
+
+
+async def locate_versions(link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId) -> list[Replication]:
+    """Return where each version is kept, in order. For those of other computers than `home`, the node looks first."""
+    if any(version.dot.device != home for version in versions):
+        await wait_for_census(link)
+    blocks = {version.claim: version.blocks for version in versions if version.dot.device != home}
+    found = await ask_replication(link, (version.claim for version in versions), blocks)
+    return [found[version.claim] for version in versions]
 
 
 async def _estimate(link: HomeLink, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:

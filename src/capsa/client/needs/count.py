@@ -21,6 +21,7 @@ from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, NeededClaim, Replication
+from capsa.core.copies.locations import ShareCount
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -32,11 +33,17 @@ _DAMAGED_NAMED_MAX: Final = 100
 class Grading:
     """Grades needs, and adds up what that means for the snapshots that use them."""
 
-    def __init__(self, needed: NeededData, *, as_claimed: bool = False) -> None:
-        """With `as_claimed`, a claim needs the copies that it names, even if the owner has lowered that number."""
+    def __init__(self, needed: NeededData, *, as_claimed: bool = False, with_targets: bool = False) -> None:
+        """With `as_claimed`, a claim needs the copies that it names, even if the owner has lowered that number.
+
+        Targets count only `with_targets`. That is for reports: a decision must not wait for a disk, or rely on one.
+        """
         self._needed = needed
         self._as_claimed = as_claimed
+        self._with_targets = with_targets
         self._damaged = 0
+        self._last_copies: defaultdict[str, int] = defaultdict(int)
+        """By the id of a target: the snapshots that need data which it has, and which no node has."""
         self._short: defaultdict[int, int] = defaultdict(int)
         """By a number of copies on other computers: the snapshots with a claim that has so many, and wants more."""
         self._short_records: defaultdict[int, int] = defaultdict(int)
@@ -56,17 +63,24 @@ class Grading:
             yield graded
 
     def _has_enough(self, replication: Replication) -> bool:
-        return replication.is_complete if self._as_claimed else replication.has_enough
+        if self._as_claimed:
+            return replication.is_complete
+        return replication.has_enough_places if self._with_targets else replication.has_enough
 
     async def _add(self, graded: Sequence[tuple[Need, Replication]]) -> None:
         link, home = self._needed.link, self._needed.contents.owner.device
         short = [(need, one) for need, one in graded if not self._has_enough(one) or one.grade >= Grade.UNKNOWN]
-        lost = [need for need, one in short if one.claimed and one.grade is Grade.LOST and need.device == home]
+        missing = list[tuple[Need, Replication]]()
+        for need, replication in short:
+            if self._with_targets and replication.is_only_on_targets:
+                for target in replication.targets:
+                    self._last_copies[target] |= need.snapshots
+            elif replication.grade >= Grade.UNKNOWN:
+                missing.append((need, replication))
+        lost = [need for need, one in missing if one.claimed and one.is_lost_at_nodes and need.device == home]
         certain = {need.claim for need in lost}
         # Where the node has no receipts to go by, other claims may keep the blocks: the members must prove them.
-        doubtful = [
-            need for need, one in short if one.grade >= Grade.UNKNOWN and need.version and need.claim not in certain
-        ]
+        doubtful = [need for need, _ in missing if need.version and need.claim not in certain]
         if doubtful and await do_all_answer(link):
             proofs = await prove_remains(link, [need.version for need in doubtful if need.version], home=home)
             lost += [need for need, proof in zip(doubtful, proofs, strict=True) if proof.is_lost]
@@ -111,6 +125,14 @@ class Grading:
         """Return those of the `damaged` snapshots whose listing was read in vain."""
         return self._needed.select(self._needed.pages.lost)
 
+    def find_sole_targets(self) -> dict[str, list[str]]:
+        """Return, by the id of a snapshot, the ids of the targets with data of that snapshot which no node has."""
+        found = defaultdict[str, list[str]](list)
+        for target, snapshots in self._last_copies.items():
+            for snapshot in self._needed.select(snapshots):
+                found[snapshot.id].append(target)
+        return dict(found)
+
     def copies(self, *, despite_damage: bool = False, with_records: bool = True) -> dict[str, int]:
         """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`.
 
@@ -134,11 +156,16 @@ async def _find_only_cached(link: HomeLink, metadata: Sequence[Need]) -> list[Ne
 
 
 async def grade_snapshots(
-    link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot], *, as_claimed: bool = False
+    link: HomeLink,
+    contents: CurrentContents,
+    snapshots: Sequence[StoredSnapshot],
+    *,
+    as_claimed: bool = False,
+    with_targets: bool = False,
 ) -> Grading:
-    """Grade all that some snapshots need; `as_claimed` is as in `Grading`."""
+    """Grade all that some snapshots need; `as_claimed` and `with_targets` are as in `Grading`."""
     needed = await NeededData.open(link, contents, snapshots)
-    grading = Grading(needed, as_claimed=as_claimed)
+    grading = Grading(needed, as_claimed=as_claimed, with_targets=with_targets)
     async for _ in grading.grade(needed.of_snapshots()):
         pass
     return grading
@@ -151,7 +178,8 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
     needed, knows_snapshots = await NeededData.open(link, contents, ()), False
     with unless_unreadable():
         needed, knows_snapshots = await NeededData.open(link, contents), True
-    grading, inherited, to_renew = Grading(needed), InheritedNeeds(needed), dict[ClaimId, NeededClaim]()
+    grading, shares = Grading(needed, with_targets=True), ShareCount()
+    inherited, to_renew = InheritedNeeds(needed), dict[ClaimId, NeededClaim]()
 
     async def readable() -> AsyncIterator[Need]:
         nonlocal is_whole
@@ -172,6 +200,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
                 continue  # the catalog's claim keeps it until the snapshot's is renewed
             if need.is_schedule and replication.released:
                 continue  # nothing can claim it again, and its computer's next backup rewrites it
+            shares.add(replication, is_file=need.is_current)
             if need.is_current:
                 files[replication.grade] += 1
             else:  # whether a snapshot has lost something is decided below
@@ -192,5 +221,6 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         lost_pages,
         tuple(to_renew.values())[:LIST_MAX],
         tuple(contents.lost_catalogs_since(summary.count)[:LIST_MAX]),
+        shares.result(is_whole=is_whole and not (needed.unreadable or contents.gaps or contents.awaited)),
     )
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)

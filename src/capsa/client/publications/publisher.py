@@ -35,7 +35,6 @@ from capsa.client.thumbnails.index import find_thumbnails, if_readable, open_ind
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.pages import PageRef, Place
 from capsa.core.catalog.scan import KeyRange, KeyRanges
-from capsa.core.copies.grades import Grade
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import ClaimId
 from capsa.core.publications import (
@@ -164,7 +163,7 @@ class Publisher:
         """Write what a folder holds now, in proportion to what changed; return where it begins, None if it is empty."""
         contents.check_whole("Published folders cannot be changed now")
         graded = await ask_replication(self._link, await self.claims())
-        own = {claim for claim, one in graded.items() if one.grade is not Grade.LOST}  # lost pages are written again
+        own = {claim for claim, one in graded.items() if not one.is_lost_at_nodes}  # lost pages are written again
         noted, seen = self._noted(key)
         base = noted if noted is not None and noted.claim in own else before
         indexes = await open_indexes(self._link, contents)

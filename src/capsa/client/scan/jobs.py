@@ -157,7 +157,7 @@ class Stored(Struct, frozen=True):
     def kept(cls, version: VersionEntry, copies: VersionCopies) -> Stored:
         """Return the outcome for a key that has the same bytes already."""
         stored = replace(cls.of(version, 0), durable=copies.durable, local=not copies.offloaded)
-        return replace(stored, unchanged=True, wanted=copies.wanted, offline=copies.offline, away=copies.away)
+        return replace(stored, unchanged=True, wanted=copies.needed, offline=copies.offline, away=copies.away)
 
 
 class Preview(Struct, frozen=True):

@@ -74,7 +74,7 @@ class Renewal:
         async for graded in Grading(needed).grade(self._learning_releases(needed.everything())):
             for need, replication in (pair for pair in graded if pair[1].grade >= Grade.UNKNOWN):
                 has_ended = replication.released or need.claim == UNCLAIMED
-                if not has_ended and replication.grade is Grade.UNKNOWN:
+                if not (has_ended or replication.is_lost_at_nodes):
                     continue  # a member that was not asked yet may have it
                 is_uncounted = not replication.claimed or need.device != self._owner.device
                 if not has_ended and is_uncounted and await self._sign_again(need):

@@ -404,6 +404,8 @@ class CopiesReply(Message, frozen=True, array_like=True):
     away: Away = ()
     offloaded: Indexes = ()
     blocks: Counts = ()
+    safe_on_targets: Indexes = ()
+    """The places of the claims that lack copies only at members, while targets take the place of members."""
 
 
 class Retire(Message, frozen=True, array_like=True):
@@ -608,5 +610,6 @@ _REPLIES: Replies = {
     targets.RemovalsCopied: Done,
     targets.ListHeldBack: targets.HeldBack,
     targets.ReleaseOnTarget: Done,
+    targets.ListSoleClaims: targets.SoleClaims,
 }
 COMMAND_MESSAGES = kinds_of(_REPLIES)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from enum import IntEnum
+from enum import IntEnum, StrEnum
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
+from capsa.core.copies import grades
 from capsa.core.messages import Blob, Blobs, Claim16, Claims16, Count, Id, Message, Text
 
-TARGETS_MAX: Final = 32
+TARGETS_MAX: Final = grades.TARGETS_MAX
 SKIPPED_MAX: Final = 16
 SnapshotIds = Annotated[tuple[Text, ...], Meta(max_length=1024)]
 _Path = Annotated[bytes, Meta(max_length=4096)]
@@ -36,6 +37,20 @@ class DeviceMark(Struct, frozen=True, array_like=True):
 
     device: Id
     sequence: Count
+
+
+class Condition(StrEnum):
+    """The state in which a target was found last."""
+
+    PRESENT = "present"
+    ABSENT = "absent"
+    """Its disk is not plugged in, or its share is not mounted. That is normal, and it keeps counting."""
+    UNREADABLE = "unreadable"
+    """Requests to it fail. That says nothing about its contents, so it keeps counting, too."""
+    DAMAGED = "damaged"
+    """A read has found that it lacks data which it had. That data does not count until an update has replaced it."""
+    EMPTIED = "emptied"
+    """It answers, and has no backup of this computer."""
 
 
 class TargetLine(Struct, frozen=True, array_like=True):
@@ -69,6 +84,29 @@ class TargetLine(Struct, frozen=True, array_like=True):
     """Whether a member has not answered since a revocation, or a lost catalog is not acknowledged."""
     has_read_error: bool = False
     """Whether reading a block from it has failed since its last update."""
+    fault: Condition | None = None
+    """`UNREADABLE`, `DAMAGED` or `EMPTIED`, if it was found to be so."""
+    listed: Count | None = None
+    """When its newest state was written; None if this computer has no record of what its states list."""
+    has_data: bool = False
+    """Whether a new computer could recover anything from it."""
+    lacks_other_computers: bool = False
+    """Whether another computer of the owner has files that it does not have."""
+
+    @property
+    def condition(self) -> Condition:
+        """Return the state in which it was found last. A bucket cannot be unplugged, and so is never absent."""
+        return self.fault or (Condition.ABSENT if self.is_unplugged else Condition.PRESENT)
+
+    @property
+    def is_unplugged(self) -> bool:
+        """Whether it is a disk or a share that was not there when the node looked last."""
+        return not (self.is_present or self.address.is_bucket or self.fault is Condition.UNREADABLE)
+
+    @property
+    def as_of(self) -> int:
+        """Return the time at which it had what is recorded of it."""
+        return max(self.updated, self.listed or 0)
 
 
 class ListTargets(Message, frozen=True, array_like=True):
@@ -173,6 +211,8 @@ class TargetWork(Message, array_like=True, frozen=True):
     """Whether one of the skipped files may be a newer state than those that a recovery has taken in."""
     unreadable: Count = 0
     """How many blocks and claim parts an import wanted, but found damaged or missing on the target."""
+    found_fault: Condition | None = None
+    """`EMPTIED` or `DAMAGED`, if an update found the target so before it copied anything."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):
@@ -212,6 +252,23 @@ class HeldBack(Message, frozen=True, array_like=True):
     claims: Claims16
     last: Annotated[bytes, Meta(max_length=16)]
     """The claim to go on after; empty at the end."""
+
+
+class ListSoleClaims(Message, frozen=True, array_like=True):
+    """Ask for the next claims that would be lost without a target, behind the claim `after`.
+
+    The reply is `SoleClaims`.
+    """
+
+    code = 314
+    id: Text
+    after: Annotated[bytes, Meta(max_length=16)] = b""
+
+
+class SoleClaims(Message, frozen=True, array_like=True):
+    code = 315
+    claims: Claims16
+    """In ascending order; empty at the end."""
 
 
 class ReleaseOnTarget(Message, frozen=True, array_like=True):

@@ -18,12 +18,17 @@ from capsa.core.ids import NodeId
 from capsa.core.members.named_nodes import NamedNodes
 from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Id, Ids, Message, Root, Text
 
+TARGETS_MAX: Final = 32
+TargetIds = Annotated[tuple[Text, ...], Meta(max_length=TARGETS_MAX)]
+
 
 class Grade(IntEnum):
     """How a claim is kept, by its worst block; from good to bad."""
 
     SAFE = 0
-    """It has all its copies, and one is on another computer that answers."""
+    """It has all its copies, and one is on another computer that answers.
+
+    While the network has no other node: it is on a target that is not on the same disk as the owner's files."""
     ASLEEP = 1
     """It has all its copies, but the other computers that have them do not answer."""
     SHORT = 2
@@ -33,7 +38,7 @@ class Grade(IntEnum):
     UNCOPIED = 4
     """It is on one of the owner's computers only, as its owner asked."""
     UNKNOWN = 5
-    """No computer that could be asked has it."""
+    """No computer that could be asked has it. A target may have it."""
     LOST = 6
 
 
@@ -57,23 +62,44 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
     waived: Count = 0
     """By how many copies the owner has lowered the goal. Releases and keep rules do not allow for that."""
     watched: bool = False
-    """Whether the node only watches the claim: it neither repairs it nor copies it to targets."""
+    """Whether the node only watches the claim, because another computer of the owner repairs it."""
+    targets: TargetIds = ()
+    """The targets that count for the claim (`capsa.core.copies.locations`)."""
+    is_only_on_targets: bool = False
+    """Whether the claim would be lost without these targets."""
+    has_enough_targets: bool | None = None
+    """Whether these targets are enough in place of members; None unless targets take the place of members."""
+
+    @property
+    def is_lost_at_nodes(self) -> bool:
+        """Whether no node has the claim. Then a backup stores its content again, even if a target has that."""
+        return self.grade is Grade.LOST or self.is_only_on_targets
 
     @property
     def has_enough(self) -> bool:
         """Whether the claim is live, and has as many copies on other computers as its owner asks for now."""
-        return self.claimed and self.grade is not Grade.LOST and self.remote >= self.goal - self.waived
+        return self.claimed and not self.is_lost_at_nodes and self.remote >= self.goal - self.waived
+
+    @property
+    def has_enough_places(self) -> bool:
+        """Whether the claim `has_enough`, or else enough targets where these replace members. Reports go by this."""
+        if self.has_enough_targets is None:
+            return self.has_enough
+        return self.has_enough_targets and not self.is_lost_at_nodes
 
     @property
     def is_complete(self) -> bool:
-        """Whether the claim is live, and has all copies that are wanted on other computers."""
-        return self.claimed and self.grade is not Grade.LOST and self.remote >= self.goal
+        """Whether the claim is live, and has all copies that are wanted on other computers.
+
+        Releases and keep rules go by this. It leaves targets out, so that they never wait for a disk in a drawer.
+        """
+        return self.claimed and not self.is_lost_at_nodes and self.remote >= self.goal
 
     def can_replace(self, old: Replication) -> bool:
         """Whether this claim is live, and has the lesser of its goal and the copies of an `old` one."""
         if old.released or old.grade is Grade.LOST or self.is_complete:
             return True
-        return self.claimed and self.grade is not Grade.LOST and old.exact and self.remote >= old.remote
+        return self.claimed and not self.is_lost_at_nodes and old.exact and self.remote >= old.remote
 
 
 def grade_own(status: CopyStatus, *, whole: bool = True) -> Grade:
@@ -157,6 +183,32 @@ def unacknowledged(lost: Iterable[LostCatalog], acknowledged: Container[bytes]) 
     return tuple(one for one in lost if one.head not in acknowledged)[:LIST_MAX]
 
 
+class TargetShare(Struct, frozen=True, array_like=True):
+    """How much of the needed data a count found on one target."""
+
+    target: Text
+    """The id of the target."""
+    files: Count
+    """The number of current files for which the target counts."""
+    has_rest: bool
+    """Whether it also counts for all earlier versions, snapshots and pages of the catalog."""
+    has_last_copies: bool = False
+    """Whether it has needed data that no node has."""
+
+
+class TargetCoverage(Struct, frozen=True, array_like=True):
+    """What this computer's targets have of the owner's claims. The node knows this without keys."""
+
+    replace_members: bool = False
+    """Whether this computer has targets, and the network has no other node."""
+    has_catalog: bool = False
+    """Whether a target has the newest catalog of this computer."""
+    has_enough: bool = False
+    """Whether the targets replace members, have that catalog, and are enough for every claim."""
+    complete: TargetIds = ()
+    """The targets that have the newest catalogs of all of the owner's computers, and count for every claim."""
+
+
 class FileCount(Struct, frozen=True, array_like=True):
     """How many current `files` had each grade, `at` a Unix time.
 
@@ -177,6 +229,8 @@ class FileCount(Struct, frozen=True, array_like=True):
     unclaimed: Annotated[tuple[NeededClaim, ...], Meta(max_length=LIST_MAX)] = ()
     lost_catalogs: Annotated[tuple[LostCatalog, ...], Meta(max_length=LIST_MAX)] = ()
     """The catalogs that the count had to skip, wholly or in part, whether or not the owner has acknowledged that."""
+    shares: Annotated[tuple[TargetShare, ...], Meta(max_length=TARGETS_MAX)] = ()
+    """What each target had; one that had nothing is left out."""
 
     @property
     def worst(self) -> Grade:
@@ -223,6 +277,13 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """The members that have not told which blocks of the owner's other computers they have."""
     acknowledged: Ids = ()
     """The heads of the lost catalogs that the owner has acknowledged on this computer."""
+    coverage: TargetCoverage | None = None
+    """None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
+
+    @property
+    def targets(self) -> TargetCoverage:
+        """Return what this computer's targets have."""
+        return self.coverage or TargetCoverage()
 
     @property
     def lost_catalogs(self) -> tuple[LostCatalog, ...]:
@@ -259,6 +320,22 @@ class GradeSummary(Message, frozen=True, array_like=True):
         """Whether the files should be counted now. During a put or a search, the result would be outdated at once."""
         resting = self.resting and not self.is_loss_outdated
         return not (self.uploading or self.searching or resting) and (self.unchecked or self.current is None)
+
+
+def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
+    """Return the worst grade of what the catalog needs, and a count whose figures fit it.
+
+    Without a current count the claims decide, but the last count corrects them. What it could not account for stays so
+    until the next count. Claims that it found no file for, as of a put that never ended, are still no fault.
+    """
+    count, worst = summary.count, summary.worst
+    if count is None:
+        return worst, None
+    if count is summary.current or count.worst >= Grade.UNKNOWN:
+        return count.worst, count
+    if count.worst <= Grade.ASLEEP and count.marks.faults == summary.marks.faults:
+        worst = Grade.ASLEEP if summary.asleep else Grade.SAFE
+    return worst, count if count.marks.heads == summary.marks.heads and count.worst == worst else None
 
 
 def is_passing(count: FileCount, before: FileCount | None, summary: GradeSummary) -> bool:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
+from enum import Enum, auto
 from typing import Final
 
-from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.targets import TargetLine
+from msgspec import Struct
+
+from capsa.core.control.targets import Condition, TargetLine
+from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
@@ -22,33 +25,86 @@ def is_overdue(line: TargetLine, now: float, days: int) -> bool:
     return now - (line.updated or line.added) > days * 86400
 
 
-def protecting(lines: Sequence[TargetLine], version: VersionEntry | None = None) -> list[TargetLine]:
-    """Return the targets on other disks that were filled; given a `version`, those that were filled with it."""
-    return [
-        line for line in lines if line.updated and not line.shares_disk and (not version or has_version(line, version))
-    ]
+class Extent(Enum):
+    """How much of the owner's needed data a target has."""
+
+    EVERYTHING = auto()
+    ALL_FILES = auto()
+    """It has all current files, but lacks snapshots, earlier versions or the newest catalog."""
+    SOME_FILES = auto()
+    EARLIER_VERSIONS = auto()
+    """It has none of the current files."""
+    NOTHING = auto()
+    UNCHECKED = auto()
+    """An earlier release has updated it, and kept no record of its contents."""
 
 
-def has_version(line: TargetLine, version: VersionEntry) -> bool:
-    """Whether a version was in the catalog that a target had when it last had everything."""
-    return any(mark.device == version.dot.device and mark.sequence >= version.dot.sequence for mark in line.heads)
+class Place(Struct, frozen=True):
+    """What one target has of the owner's files."""
+
+    line: TargetLine
+    extent: Extent
+    files: int | None = None
+    """How many current files it has; None without a current count."""
+    total: int = 0
+    """How many current files the owner has; 0 without a current count."""
+
+    @property
+    def is_independent(self) -> bool:
+        """Whether the target would outlive the disk with the owner's files."""
+        return not self.line.shares_disk
+
+
+def find_places(lines: Sequence[TargetLine], summary: GradeSummary) -> tuple[Place, ...]:
+    """Return what each target has: by the current count, or else by what the node knows of the claims."""
+    return tuple(_find_place(line, summary) for line in lines)
+
+
+def _find_place(line: TargetLine, summary: GradeSummary) -> Place:
+    count, is_complete = summary.current, line.id in summary.targets.complete
+    if line.listed is None and not is_complete:
+        return Place(line, Extent.UNCHECKED if line.updated else Extent.NOTHING)
+    if count is None:
+        if is_complete and weigh(summary)[0] < Grade.UNKNOWN and not summary.unchecked:
+            return Place(line, Extent.EVERYTHING)
+        return Place(line, Extent.SOME_FILES if line.has_data else Extent.NOTHING)
+    total = sum(count.files)
+    if (share := next((one for one in count.shares if one.target == line.id), None)) is None:
+        return Place(line, Extent.NOTHING, 0, total)
+    if share.files < total:
+        extent = Extent.SOME_FILES if share.files else Extent.EARLIER_VERSIONS
+    elif share.has_rest and line.is_current:
+        extent = Extent.EVERYTHING
+    else:
+        extent = Extent.ALL_FILES if total else Extent.EARLIER_VERSIONS
+    return Place(line, extent, share.files, total)
+
+
+def protecting(lines: Sequence[TargetLine]) -> list[TargetLine]:
+    """Return the targets on other disks from which a new computer could recover a backup."""
+    return [line for line in lines if line.updated and (line.has_data or line.listed is None) and not line.shares_disk]
 
 
 def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = ()) -> list[TargetLine]:
     """Return the targets that may have data which no computer has. While there are any, that data is not called lost.
 
-    A target is ruled out if it is present and its update has failed, or if it is known to lack all these `snapshots`.
+    A target is ruled out if it is present and was searched in vain, or if it is known to lack all these `snapshots`.
     """
+
+    def was_searched(line: TargetLine) -> bool:
+        has_lost_data = line.condition in (Condition.DAMAGED, Condition.EMPTIED)
+        return line.is_present and bool(
+            line.failure or has_lost_data or (line.is_current and line.lacks_other_computers)
+        )
+
     return [
-        line
-        for line in lines
-        if not (line.is_present and line.failure) and not (snapshots and set(line.lacks).issuperset(snapshots))
+        line for line in lines if not was_searched(line) and not (snapshots and set(line.lacks).issuperset(snapshots))
     ]
 
 
 def advise_check(unchecked: Sequence[TargetLine]) -> str:
     """Say how to find out whether the `unchecked_targets` have the missing data, and to get it back."""
-    absent = [line.name for line in unchecked if not line.is_present and not line.address.is_bucket]
+    absent = [line.name for line in unchecked if line.is_unplugged]
     return f"Plug in {join(absent)}, and run 'capsa verify'." if absent else "Run 'capsa verify'."
 
 
@@ -64,54 +120,88 @@ def advise_other_disk(lines: Sequence[TargetLine]) -> str:
 
 def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
     """Return `USB-1, as of Tuesday, and on NAS, as of 14:05`."""
-    return ", and on ".join(f"{line.name}, as of {tell_since(now, moment(line.updated))}" for line in lines)
+    return ", and on ".join(f"{line.name}, as of {tell_since(now, moment(line.as_of))}" for line in lines)
 
 
-def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool) -> str:
+def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool, lacks_other_computers: bool) -> str:
     """Say what an up-to-date target has. Every message takes these words from here, so that none promises more."""
     if may_lack_inherited:
         files = "all known files (another disk or an offline member may have more from your revoked computers)"
+    elif lacks_other_computers:
+        files = "this computer's files"
     else:
         files = "your files" if lacks_snapshots else "everything"
     return f"{files}, but not all earlier snapshots" if lacks_snapshots else files
 
 
-def describe_target(line: TargetLine, lacks: Sequence[str], now: datetime) -> str:
+def describe_target(place: Place, lacks: Sequence[str], now: datetime) -> str:
     """Say how far a target is, given the ids of the snapshots that it `lacks`."""
-    as_of = f"as of {tell_since(now, moment(line.updated))}"
-    parts = [
-        f"has {describe_contents(lacks_snapshots=False, may_lack_inherited=line.may_lack_inherited)}, {as_of}"
-        if line.is_current and not lacks
-        else f"has your files {as_of}"
-        if line.updated
-        else "no backup on it yet"
-    ]
-    if lacks:
+    line, parts = place.line, [_describe_extent(place, bool(lacks), now)]
+    if line.condition is Condition.DAMAGED:
+        parts.append("is damaged")
+    if lacks and line.condition is not Condition.EMPTIED:
         named = [one[:ID_SHOWN] for one in lacks[-_NAMED_MAX:]]
         earlier = [count_of(len(lacks) - _NAMED_MAX, "earlier one")] if len(lacks) > _NAMED_MAX else []
         parts.append(f"lacks {'snapshot' if len(lacks) == 1 else 'snapshots'} {join([*named, *earlier])}")
-    elif line.updated and not line.is_current and not line.failure:
+    elif line.updated and line.listed is not None and not (line.is_current or line.failure or line.fault):
         parts.append("lacks the changes since")
     if line.is_busy:
         parts.append("being updated")
+    elif line.condition is Condition.UNREADABLE:
+        parts.append("cannot be read now")
     elif not line.address.is_bucket and not line.shares_disk:
-        parts.append(
-            "not plugged in" if not line.is_present else "can be unplugged" if line.is_current else "plugged in"
-        )
+        parts.append("not plugged in" if line.is_unplugged else "can be unplugged" if line.is_current else "plugged in")
     return "; ".join(parts + ["on the same disk as your files"] * line.shares_disk)
 
 
+def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
+    line, as_of = place.line, f"as of {tell_since(now, moment(place.line.as_of))}"
+    if line.condition is Condition.EMPTIED:
+        return "was emptied"
+    if place.extent is Extent.UNCHECKED:
+        return f"was updated {as_of}, and has not been checked since capsa was upgraded"
+    if line.is_current and not lacks_snapshots and place.files in (None, place.total):
+        contents = describe_contents(
+            lacks_snapshots=False,
+            may_lack_inherited=line.may_lack_inherited,
+            lacks_other_computers=line.lacks_other_computers and place.extent is not Extent.EVERYTHING,
+        )
+        return f"has {contents}, {as_of}"
+    if place.extent is Extent.NOTHING:
+        return "has none of your files" if line.updated else "no backup on it yet"
+    if place.files is None:
+        return f"has some files {as_of}"
+    files = "your files" if place.files == place.total else f"{place.files:,} of {count_of(place.total, 'file')}"
+    return f"has {files} {as_of}"
+
+
 def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list[Finding]:
-    """Return a finding for each target whose last update failed, or that is overdue."""
-    findings = []
-    for line in lines:
-        if line.failure:
-            findings.append(Finding("target", Level.WARNING, line.failure, "Run 'capsa target sync' for advice."))
-        elif is_overdue(line, now.timestamp(), days):
-            since = tell_since(now, moment(line.updated or line.added))
-            first = "Run" if line.is_present or line.address.is_bucket else "Plug it in, and run"
-            remedy = f"{first} 'capsa target sync'. If it is permanently gone, run 'capsa target remove'."
-            findings.append(
-                Finding("target", Level.WARNING, f"{line.name} has not been updated since {since}.", remedy)
-            )
-    return findings
+    """Return a finding for each target whose last update failed, that has a fault, or that is overdue."""
+    return [finding for line in lines if (finding := _check_fault(line) or check_overdue(line, now, days))]
+
+
+def _check_fault(line: TargetLine) -> Finding | None:
+    run = "Plug it in, and run" if line.is_unplugged else "Run"
+    if line.failure:
+        message, remedy = line.failure, "Run 'capsa target sync' for advice."
+    elif line.condition is Condition.EMPTIED:
+        message = f"{line.name} was emptied: the backups of this computer are gone from it."
+        remedy = f"{run} 'capsa target sync' to fill it again."
+    elif line.condition is Condition.DAMAGED:
+        message = f"{line.name} has lost some of its data."
+        remedy = f"{run} 'capsa target sync --check'. Then back up, to store again what no other place has."
+    elif line.condition is Condition.UNREADABLE:
+        message, remedy = f"{line.name} cannot be read now.", "Run 'capsa target sync' for advice."
+    else:
+        return None
+    return Finding("target", Level.WARNING, message, remedy)
+
+
+def check_overdue(line: TargetLine, now: datetime, days: int) -> Finding | None:
+    """Return a finding if a target has not had everything for more than so many days."""
+    if not is_overdue(line, now.timestamp(), days):
+        return None
+    since = tell_since(now, moment(line.updated or line.added))
+    run = "Plug it in, and run" if line.is_unplugged else "Run"
+    remedy = f"{run} 'capsa target sync'. If it is permanently gone, run 'capsa target remove'."
+    return Finding("target", Level.WARNING, f"{line.name} has not been updated since {since}.", remedy)

@@ -18,6 +18,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_node
 from capsa.core.health.files import FileFacts, Safety, judge_files
 from capsa.core.health.lost_catalogs import LOST_CATALOG
+from capsa.core.health.sentences import describe_files
 
 _TOLD_MAX: Final = 3
 """Findings in the sentence."""
@@ -77,11 +78,12 @@ class Verdict(Struct, frozen=True):
 
 def judge(facts: HealthFacts, now: datetime) -> Verdict:
     """Return the verdict; times are told in the time zone of `now`. It is `SAFE` only if no finding objects."""
-    status, files = facts.files.status, judge_files(facts.files, now)
+    status, files = facts.files.status, judge_files(facts.files)
+    wording = describe_files(files, facts.files, now)
     if files.safety is Safety.SAFE and (summary := facts.files.summary).worst >= Grade.UNKNOWN:
         # The count found that nothing needs the lost blocks: their claims only wait to be released.
         status = replace(status, damaged=max(0, status.damaged - summary.damaged_own))
-    copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), files.sentence, files.advice)
+    copies = Finding("copies", _LEVELS.get(files.safety, Level.OK), wording.sentence, wording.advice)
     findings = (copies, *check_node(status, refusal=facts.refusal, now=now.timestamp()), *facts.findings)
     words = _check_words(facts.can_recover)
     # Without files there is nothing to lose yet, and an upgrade must not change what scripts and monitors see.

@@ -43,6 +43,8 @@ def show_added(added: AddedTarget, screen: Screen) -> None:
 def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], screen: Screen) -> None:
     """Say what became of each target. It is no fault that one is absent, unless its id is among the `wanted` ones."""
     for one in updates:
+        for warning in one.warnings:
+            screen.warn(warning)
         if one.state == "current":
             facts = [f"{show_size(one.copied)} written"]
             facts += [f"{count_of(one.repaired, 'damaged block')} replaced"] * bool(one.repaired)
@@ -58,6 +60,8 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
 def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
     """Say what `verify` or `repair` found on each target."""
     for one in updates:
+        for warning in one.warnings:
+            screen.warn(warning)
         if one.state == "current":
             replaced = f"; {count_of(one.repaired, 'damaged block')} replaced" if one.repaired else ""
             same_disk = ", but is on the same disk as your files" if one.same_disk else ""
@@ -69,7 +73,11 @@ def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
 
 
 def _what_it_has(update: TargetUpdate) -> str:
-    return describe_contents(lacks_snapshots=bool(update.elsewhere), may_lack_inherited=update.may_lack_inherited)
+    return describe_contents(
+        lacks_snapshots=bool(update.elsewhere),
+        may_lack_inherited=update.may_lack_inherited,
+        lacks_other_computers=update.lacks_other_computers,
+    )
 
 
 def without_empty(fields: Json, *names: str) -> Json:

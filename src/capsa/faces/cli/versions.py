@@ -70,6 +70,8 @@ def show_copies(copies: Copies | VersionCopies, away: Sequence[AwayLine] = (), *
 
 def show_version_copies(copies: VersionCopies) -> str:
     """Return `show_copies` of a stored version."""
+    if copies.is_safe_on_targets:
+        return "on a target"
     return show_copies(copies, copies.away, local=not copies.offloaded)
 
 

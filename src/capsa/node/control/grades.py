@@ -14,6 +14,7 @@ from capsa.core.control.commands import Done
 from capsa.core.copies import grades as g
 from capsa.core.copies.grades import Grade, Marks, Replication, grade_own, rest_after
 from capsa.core.copies.holder_status import SILENT, HolderStatus
+from capsa.core.copies.locations import grade_with_targets, lacked_by_all
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId
 from capsa.errors import DiskError, ProtocolError
@@ -27,6 +28,7 @@ from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import RELEASED_ELSEWHERE
 from capsa.node.state.tables import EMPTIED, REFILLING
+from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import loop_time
 
 _OUTDATED: Final = Marks(interference=b"returned")
@@ -43,6 +45,7 @@ class GradeHandlers(Component):
         replication: ReplicationStack,
         maintenance: Maintenance,
         catalog: CatalogHandlers,
+        targets: TargetKeeper | None,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -56,6 +59,7 @@ class GradeHandlers(Component):
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
         self._catalog = catalog
+        self._targets = targets
         self._last_count = replication.last_count
         self._passing: g.FileCount | None = None
         """A count that missed only what may be on computers that were off. It holds until anything changes."""
@@ -94,6 +98,12 @@ class GradeHandlers(Component):
         grades |= {fault.grade for fault in faults}
         grades |= {grade for grade, so in ((Grade.ASLEEP, asleep), (Grade.UNCOPIED, self._uncopied[1])) if so}
         lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
+        coverage, is_on_independent = await self._find_coverage(bool(short) or any(one.copies for one in lacking))
+        if coverage.replace_members and is_on_independent:
+            grades = {grade for grade in grades if grade >= Grade.UNKNOWN}
+        # What targets have changes the worst grade only where they replace members; elsewhere it is further knowledge.
+        locations = [version] if self._targets and (version := self._targets.locations.version()) else []
+        as_faults, as_knowledge = (locations, []) if coverage.replace_members else ([], locations)
         parts, members = 0, len(self._members.others())
         with suppress(DiskError):  # `status` reports a failed disk
             parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
@@ -103,8 +113,10 @@ class GradeHandlers(Component):
         interference = await self._on_disk(self._state.value, RELEASED_ELSEWHERE), len(self._members.chain.foreign)
         marks = Marks(
             _hash(digests),
-            _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
-            _hash(parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked),
+            _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1], *as_faults),
+            _hash(
+                parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked, *as_knowledge
+            ),
             _hash(interference) if any(interference) else b"",
         )
         count = self._passing if self._passing and self._passing.marks == marks else kept.count
@@ -124,7 +136,18 @@ class GradeHandlers(Component):
             damaged_own=await self._damage.count_own_blocks(),
             unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
             acknowledged=kept.acknowledged,
+            coverage=coverage,
         )
+
+    async def _find_coverage(self, wants_copies: bool) -> tuple[g.TargetCoverage, bool]:
+        """Return what the targets have, and whether each claim is on an independent one."""
+        if self._targets is None or not self._targets.registry.records:
+            return g.TargetCoverage(), False
+        locations = self._targets.locations
+        lacking = await locations.find_lacking()
+        independent = locations.rule().independent.intersection(lacking)
+        coverage = await self._targets.find_coverage(lacking, wants_copies=wants_copies)
+        return coverage, lacked_by_all(lacking, independent) == set()
 
     async def _is_whole(self) -> bool:
         """Whether the store has the home's own copies."""
@@ -172,6 +195,10 @@ class GradeHandlers(Component):
             details = [
                 replace(one, grade=better.get(claim, one.grade)) for claim, one in zip(claims, details, strict=True)
             ]
+        if self._targets is not None and self._targets.registry.records:
+            having, target_rule = await self._targets.locations.find_targets(claims), self._targets.locations.rule()
+            pairs = zip(claims, details, strict=True)
+            details = [grade_with_targets(one, having.get(claim, ()), target_rule) for claim, one in pairs]
         return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
 
     async def _reconsider(self, lost: Sequence[bytes]) -> dict[bytes, Grade]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
@@ -17,6 +19,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.tables import EMPTIED, REFILLING
+from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import loop_time
 
 
@@ -24,9 +27,15 @@ class PutHandlers(Component):
     """Answers the commands that put and release."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        maintenance: Maintenance,
+        targets: TargetKeeper | None,
     ) -> None:
         super().__init__(context)
+        self._targets = targets
         self._store = self._storage.store
         self._pins = self._storage.segments.pins
         self._claims = self._state.claims
@@ -161,7 +170,19 @@ class PutHandlers(Component):
             tuple(self._liveness.away(offline)),
             tuple(index for index, claim in enumerate(claims) if claim in offloaded),
             tuple(await self._on_disk(self._state.copies.block_counts, claims)) if inherits else (),
+            () if lost else await self._find_safe_on_targets(claims, found),
         ), ()
+
+    async def _find_safe_on_targets(self, claims: Sequence[bytes], copies: Sequence[CopyStatus]) -> tuple[int, ...]:
+        """Return `CopiesReply.safe_on_targets`."""
+        if self._targets is None or not (rule := self._targets.locations.rule()).replace_members:
+            return ()
+        having = await self._targets.locations.find_targets(claims)
+        return tuple(
+            place
+            for place, (claim, status) in enumerate(zip(claims, copies, strict=True))
+            if status.durable and status.under_replicated and rule.is_enough(having.get(claim, ()), status.wanted - 1)
+        )
 
     async def _end_claims(self, session: Session, message: c.EndClaims, payload: memoryview) -> Answer:
         note = self._releases.parse(message.release)

@@ -98,7 +98,7 @@ class CommandHandlers(Component):
         self.was_asked_to_change = False
         """Whether a command has stored, claimed, released or named anything since the node started."""
         self._catalog = CatalogHandlers(context, peers, replication)
-        self._puts = PutHandlers(context, peers, replication, maintenance)
+        self._puts = PutHandlers(context, peers, replication, maintenance, targets)
         self._departure = DepartureHandlers(context, peers, replication)
         self._targets = targets and TargetHandlers(context, targets)
         self._handlers: Handlers = {
@@ -118,7 +118,7 @@ class CommandHandlers(Component):
             **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers, replication.auditor).handlers,
             **PackHandlers(context, peers).handlers,
-            **GradeHandlers(context, peers, replication, maintenance, self._catalog).handlers,
+            **GradeHandlers(context, peers, replication, maintenance, self._catalog, targets).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication, targets).handlers,
             **VisitHandlers(context, peers).handlers,

@@ -22,7 +22,6 @@ class TargetDrillHandlers(Component):
 
     def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
         super().__init__(context)
-        self._context = context
         self._keeper = keeper
         self._sites: dict[str, Site] = {}
         self.handlers: Handlers = {h.HearTarget: self._hear, h.FetchFromTarget: self._fetch, h.EndDrill: self._end}
@@ -31,9 +30,7 @@ class TargetDrillHandlers(Component):
         keeper = self._keeper
         address = keeper.site(target).address
         if target not in self._sites:
-            self._sites[target] = Site(
-                self._context, keeper.places, keeper.spawn, target, address, keeper.registry.key, suffix=".drill"
-            )
+            self._sites[target] = keeper.make_site(target, address, suffix=".drill")
         self._sites[target].move_to(address)
         return self._sites[target]
 

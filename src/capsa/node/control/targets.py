@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import os
+from bisect import bisect_right
+from contextlib import suppress
 from pathlib import PurePath
 from typing import Final
 
@@ -13,6 +15,9 @@ from msgspec.structs import replace
 from capsa.core.claims import ReleaseNote
 from capsa.core.control import targets as t
 from capsa.core.control.commands import Done
+from capsa.core.copies.grades import TARGETS_MAX
+from capsa.core.ids import ClaimId
+from capsa.core.messages import LIST_MAX
 from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
 from capsa.core.text.advice import UNPLUGGED_HINT
 from capsa.core.text.quantities import join
@@ -22,7 +27,7 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.progress import Progress
-from capsa.node.targets.registry import TargetRecord
+from capsa.node.targets.registry import Listing, TargetRecord
 from capsa.platform.folders import last_name
 from capsa.runtime import concurrently
 from capsa.stores.bucket.requests import Requests
@@ -49,6 +54,8 @@ class TargetHandlers(Component):
         self._registry = keeper.registry
         self._jobs: dict[bytes, _Job] = {}
         self._relying: Session | None = None
+        self._sole_claims: dict[str, list[ClaimId]] = {}
+        """By the id of a target: the claims that a command is listing."""
         self.handlers: Handlers = {
             t.ListTargets: self._list,
             t.AddTarget: self._add,
@@ -57,6 +64,7 @@ class TargetHandlers(Component):
             t.RemovalsCopied: self._note_removals,
             t.ListHeldBack: self._list_held_back,
             t.ReleaseOnTarget: self._release,
+            t.ListSoleClaims: self._list_sole_claims,
         }
 
     def closed(self, session: Session) -> None:
@@ -131,6 +139,15 @@ class TargetHandlers(Component):
     async def _list_held_back(self, session: Session, message: t.ListHeldBack, payload: memoryview) -> Answer:
         return await self._keeper.held_back(message.id, message.after), ()
 
+    async def _list_sole_claims(self, session: Session, message: t.ListSoleClaims, payload: memoryview) -> Answer:
+        if not message.after or message.id not in self._sole_claims:
+            self._sole_claims[message.id] = await self._keeper.find_sole_claims(message.id)
+        claims = self._sole_claims[message.id]
+        first = bisect_right(claims, message.after)
+        if first == len(claims):
+            del self._sole_claims[message.id]
+        return t.SoleClaims(tuple(claims[first : first + LIST_MAX])), ()
+
     async def _release(self, session: Session, message: t.ReleaseOnTarget, payload: memoryview) -> Answer:
         note = ReleaseNote.parse(message.release, self._config.network)
         released = await self._storage.segments.released(self._config.owner, note.claims)
@@ -155,6 +172,11 @@ class TargetHandlers(Component):
             if not expected:
                 raise
             descriptor = None
+        if descriptor is None and (emptied := self._find_same_bucket(address)):
+            await self._registry.move(emptied.id, address)
+            self._keeper.site(emptied.id).move_to(address)
+            line = await self._keeper.describe(self._registry.get(emptied.id))
+            return t.TargetAdded(replace(line, is_present=True), is_new=False, size=0), ()  # its update fills it again
         if descriptor is None:
             is_same_disk = all(known.mount == address.mount for known in expected)
             if expected and not (message.in_its_place and is_same_disk):
@@ -162,6 +184,8 @@ class TargetHandlers(Component):
                 return t.TargetAdded(replace(line, is_present=False), is_new=False, size=0), ()
             descriptor = await self._create(message)
         self._check_is_ours(descriptor)
+        if descriptor.id in self._registry.records:
+            await self._check_is_no_clone(self._registry.get(descriptor.id), message)
         if is_new := descriptor.id not in self._registry.records:
             record = TargetRecord(
                 descriptor.id,
@@ -169,6 +193,7 @@ class TargetHandlers(Component):
                 address,
                 int(self._clock.now()),
                 descriptor.bin_days,
+                listing=Listing(),
             )
             await self._registry.add(record, message.key)
         elif message.name and message.name.casefold() != self._registry.get(descriptor.id).name.casefold():
@@ -182,6 +207,30 @@ class TargetHandlers(Component):
         here = await self._storage.segments.size_of(self._config.owner) if is_new else 0
         size = max(here, *(one.size for one in self._registry.records.values()))  # some may have left for targets
         return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()
+
+    def _find_same_bucket(self, address: t.TargetAddress) -> TargetRecord | None:
+        """Return the target that this computer has under the same prefix of the same service."""
+        place = address.location, address.endpoint
+        records = self._registry.records.values() if address.is_bucket else ()
+        return next((one for one in records if (one.address.location, one.address.endpoint) == place), None)
+
+    async def _check_is_no_clone(self, known: TargetRecord, message: t.AddTarget) -> None:
+        """Raise `RefusedError` if a known target turns up at a second place, and has not simply moved there.
+
+        Both places would share one record, so one of them would silently stop being updated.
+        """
+        if message.address.location == known.address.location:
+            return
+        is_at_both_places = False
+        with suppress(CapsaError):
+            there = await read_descriptor(self._keeper.places, known.address)
+            is_at_both_places = there is not None and there.id == known.id
+        if is_at_both_places or message.name.casefold() not in ("", known.name.casefold()):
+            raise RefusedError(
+                f"This is {known.name} or a copy of it, and capsa cannot update a copy as a second target.",
+                "For a second target, add an empty folder. To use this place instead of the old one, disconnect the "
+                "old one or remove it with 'capsa target remove', and add this one without --name.",
+            )
 
     async def _create(self, message: t.AddTarget) -> Descriptor:
         config, address = self._config, message.address
@@ -210,5 +259,5 @@ class TargetHandlers(Component):
     def _free_name(self, wanted: str) -> str:
         """Return a name that no other target has: two disks often have the same label."""
         taken, wanted = {one.name.casefold() for one in self._registry.records.values()}, wanted[: NAME_SIZE_MAX - 3]
-        names = (wanted if number == 1 else f"{wanted}-{number}" for number in range(1, t.TARGETS_MAX + 2))
+        names = (wanted if number == 1 else f"{wanted}-{number}" for number in range(1, TARGETS_MAX + 2))
         return next(name for name in names if name.casefold() not in taken)

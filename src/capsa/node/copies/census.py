@@ -23,6 +23,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import Grade, Replication, grade_other, rest_after
 from capsa.core.copies.holder_status import ClaimRange, HolderStatus, bits_of, count_copies
 from capsa.core.copies.inventories import unpack_sums
+from capsa.core.copies.locations import ClaimSpan
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.features import SUMS
 from capsa.core.messages import SUMMED_MAX, Find, Found, GetPartSums, PartSums
@@ -183,6 +184,19 @@ class Census(Component):
                     known + blocks,
                 )
         return found
+
+    async def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
+        """Return all spans of those claims that are watched."""
+        rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
+        return [
+            ClaimSpan(claim, digest, int(str(first)), int(str(blocks)))
+            for claim, digest, first, blocks, _ in rows
+            if isinstance(claim, bytes) and isinstance(digest, bytes) and digest in self._parts
+        ]
+
+    def claimed_blocks(self) -> dict[bytes, int]:
+        """Return the blocks of the claims that are not released, as bits by the digest of each part that has any."""
+        return {digest: sum(part.claimed.values()) for digest, part in self._parts.items() if part.claimed}
 
     async def strike(self, claims: Sequence[bytes], lacking: Mapping[NodeId, Set[BlockId]]) -> None:
         """Note that nodes lack blocks of these claims. The next look asks them again."""

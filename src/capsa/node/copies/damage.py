@@ -60,9 +60,13 @@ class KnownDamage(Component):
 
     async def summarize(self) -> list[CopyStatus]:
         """Return the copies of all claims that lack some, and that use a damaged block of this store."""
-        claims = await self._claims_on(await self._damaged_here())
+        claims = await self.claims_on_local_damage()
         found = (await self.count(claims, self._liveness.holders()))[0] if claims else []
         return [status for status in found if status is not None and status.under_replicated]
+
+    async def claims_on_local_damage(self) -> list[ClaimId]:
+        """Return the owner's claims that use a damaged block of this store."""
+        return await self._claims_on(await self._damaged_here())
 
     async def count_own_blocks(self) -> int:
         """Return how many of this store's damaged blocks only claims of its owner keep."""

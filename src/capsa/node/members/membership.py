@@ -241,12 +241,16 @@ class Members(Component):
         A computer that was restored from a disk image writes its catalog under a second device id. That id is revoked
         together with the computer.
         """
+        if self.roster.owner_of(device) != owner:
+            return True
+        return (home := self.home_of(device)) != device and home in self.roster.revoked_devices(owner)
+
+    def home_of(self, device: NodeId) -> NodeId:
+        """Return the computer that writes a catalog under a device id: usually the one with that id."""
         if self._homes is None:
             said = said_features(self.gossip.statements())
             self._homes = {chain: NodeId(one.home) for chain, one in said.items() if one.home}
-        if self.roster.owner_of(device) != owner:
-            return True
-        return device in self._homes and self._homes[device] in self.roster.revoked_devices(owner)
+        return self._homes.get(device, device)
 
     def revoked_devices(self) -> frozenset[NodeId]:
         """Return the computers whose files this one inherits: all that its owner revoked, unless it is one of them."""

@@ -250,11 +250,11 @@ class CopyRecords:
             self.database.after_commit(partial(self._outdate, digest, node, asked | confirmed))
             held = known.get(node, 0) & ~asked | confirmed
             if confirmed:
-                line = (number, node, _packed(held), held.bit_count(), now)
+                line = (number, node, pack_bits(held), held.bit_count(), now)
                 self.database.rows("INSERT OR REPLACE INTO receipts VALUES(?,?,?,?,?)", *line)
             elif held:
                 sql = "UPDATE receipts SET held=?, blocks=? WHERE part=? AND node=?"
-                self.database.rows(sql, _packed(held), held.bit_count(), number, node)
+                self.database.rows(sql, pack_bits(held), held.bit_count(), number, node)
             elif node in known:
                 self.database.rows("DELETE FROM receipts WHERE part=? AND node=?", number, node)
         return self._recount(digest, number, statuses)
@@ -292,7 +292,7 @@ class CopyRecords:
         """Return the parts of which a node has blocks."""
         sql = "SELECT digest, held, confirmed FROM receipts JOIN parts ON number=part WHERE node=? ORDER BY number"
         rows = self.database.rows(sql, node)
-        return [PartHeld(bytes(a), _bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
+        return [PartHeld(bytes(a), unpack_bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
 
     def statuses(
         self,
@@ -314,7 +314,7 @@ class CopyRecords:
         offline: set[NodeId] = set()
         for part, node, bits in self.database.among(_HELD, claims):
             if isinstance(node, bytes):
-                held[part][NodeId(node)] = _bits(bits)
+                held[part][NodeId(node)] = unpack_bits(bits)
         found: dict[ClaimId, CopyStatus] = {}
         for part, asked in ranges.items():
             there = held[part]
@@ -441,7 +441,7 @@ class CopyRecords:
 
     def _held(self, number: int) -> dict[NodeId, int]:
         rows = self.database.rows("SELECT node, held FROM receipts WHERE part=?", number)
-        return {NodeId(node): _bits(held) for node, held in rows if isinstance(node, bytes)}
+        return {NodeId(node): unpack_bits(held) for node, held in rows if isinstance(node, bytes)}
 
     def _recount(
         self, digest: bytes, number: int, statuses: Mapping[NodeId, HolderStatus]
@@ -471,9 +471,11 @@ def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
     return ClaimRange(claim, first, blocks, copies, size not in (None, WAITING), size == SHED)
 
 
-def _packed(bits: int) -> bytes:
+def pack_bits(bits: int) -> bytes:
+    """Return a set of block indexes, given as bits, as a table stores it. The empty set has no bytes."""
     return bits.to_bytes(-(-bits.bit_length() // 8), "little")
 
 
-def _bits(packed: apsw.SQLiteValue) -> int:
+def unpack_bits(packed: apsw.SQLiteValue) -> int:
+    """Undo `pack_bits`."""
     return int.from_bytes(packed, "little") if isinstance(packed, bytes) else 0

@@ -22,11 +22,12 @@ from capsa.node.state.database import Database, durably
 from capsa.node.state.offloaded import OffloadedClaims
 from capsa.node.state.old_heads import OldHeads
 from capsa.node.state.proofs import RecentProofs
+from capsa.node.state.target_parts import TARGET_PARTS, TargetParts
 from capsa.stores.disk import Disk
 from capsa.stores.pins import Pins
 
 STATE_NAME = "state.db"
-VERSION = 4
+VERSION = 5
 REFILLING = "refilling"
 """Single value: not empty while the store lacks blocks that `capsa.node.store.refill` is to fetch."""
 EMPTIED = b"emptied"
@@ -67,6 +68,7 @@ class State:
         self.offloaded = OffloadedClaims(self.database, self.copies)
         self.old_heads = OldHeads(self.database)
         self.proofs = RecentProofs(self.database)
+        self.target_parts = TargetParts(self.database)
         self.database.write(self._prepare)
         self.offloaded.open()
 
@@ -75,7 +77,7 @@ class State:
         if int(str(version)) > VERSION:
             raise HomeError("This data directory was written by a newer capsa.", "Update capsa on this computer.")
         if int(str(version)) < VERSION:  # else nothing is written: there may be no room
-            self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}PRAGMA user_version={VERSION};")
+            self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}{TARGET_PARTS}PRAGMA user_version={VERSION};")
 
     @classmethod
     def open(cls, disk: Disk) -> State:

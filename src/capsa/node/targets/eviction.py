@@ -11,12 +11,16 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.offload import freed_blocks
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.damage import KnownDamage
+from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks, read_blocks
 from capsa.node.targets.registry import TargetRegistry
@@ -32,8 +36,20 @@ _ROOM_MIN: Final = 4 * 1024**3
 class LocalCopyEviction(Component):
     """Moves blocks from the home's store to its targets, and back."""
 
-    def __init__(self, context: NodeContext, registry: TargetRegistry, updater: TargetUpdater) -> None:
+    def __init__(
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        damage: KnownDamage,
+        registry: TargetRegistry,
+        locations: TargetLocations,
+        updater: TargetUpdater,
+    ) -> None:
         super().__init__(context)
+        self._members = peers.members
+        self._liveness = peers.liveness
+        self._damage = damage
+        self._locations = locations
         self._segments = self._storage.segments
         self._places = self._storage.tier.places
         self._registry = registry
@@ -102,6 +118,54 @@ class LocalCopyEviction(Component):
                 async with self._storage.offloading:
                     await self._segments.give_up(ready, self._config.owner, sorted(claims))
             await self._places.remove(NOWHERE, ready)
+
+    async def rely_on_targets(self, *, for_local_damage: bool = False) -> None:
+        """Let targets take the place of the local copy for the claims that have lost their last copy at a member.
+
+        Then these claims are counted, read and sent to new members like any other data that is only on a target.
+        Claims with damaged local blocks are left to repair, unless `for_local_damage`.
+        """
+        after = b""
+        while True:
+            after, claims = await self._on_disk(self._state.copies.without_copies, after)
+            if not after:
+                break
+            await self._rely_for(claims)
+        for damaged in batched(await self._damage.claims_on_local_damage() if for_local_damage else (), LIST_MAX):
+            await self._rely_for(damaged)
+
+    async def _rely_for(self, claims: Sequence[bytes]) -> None:
+        having = await self._locations.find_targets(claims)
+        on_targets = [claim for claim in claims if having.get(claim)]
+        lost = set(on_targets) - await self._find_on_nodes(on_targets)
+        for digest in await self._on_disk(self._state.copies.parts_with, sorted(lost)):
+            if (part := await self._storage.readable_part(digest)) is None:
+                continue
+            items = [item for item in part.items if item.claim in lost]
+            missing = set(await self._segments.missing(part.ids))
+            for target in self._registry.records:
+                blocks = {block for item in items if target in having[item.claim] for block in item.ids}
+                await self._places.add(target, {block: part.sizes[block] for block in blocks & missing})
+            async with self._storage.offloading:
+                holders = self._liveness.holders()
+                await self._on_disk(self._state.offloaded.remove, digest, [item.claim for item in items], holders)
+
+    async def _find_on_nodes(self, claims: Sequence[bytes]) -> set[bytes]:
+        """Return those claims that the nodes have, if all members that are offline return."""
+        counted, _ = await self._damage.count(claims, dict.fromkeys(self._members.others(), HolderStatus.OFFLINE))
+        return {claim for claim, status in zip(claims, counted, strict=True) if status is None or status.durable}
+
+    async def find_sole_claims(self, target: str) -> list[ClaimId]:
+        """Return the claims with a block that only a target has, and that have no full copy at a member, in order."""
+        claims = set[ClaimId]()
+        async for sizes in self._only_on(target):
+            claims.update(claim for _, claim in await self._segments.covering(list(sizes), self._config.owner))
+        sole, everyone = list[ClaimId](), dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
+        for some in batched(sorted(claims), LIST_MAX):
+            counted, _ = await self._on_disk(self._state.copies.statuses, some, everyone)
+            pairs = zip(some, counted, strict=True)
+            sole += [claim for claim, status in pairs if status is None or status.durable <= status.at_home]
+        return sole
 
     async def _only_on(self, target: str) -> AsyncIterator[dict[BlockId, int]]:
         """Yield the needed blocks that are on a target, and neither here nor on another one, with their sizes."""

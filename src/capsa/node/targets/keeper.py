@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Collection, Coroutine, Set
+from collections.abc import Collection, Coroutine, Mapping, Set
 from contextlib import suppress
 from typing import Any, Final
 
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.control.targets import DeviceMark, HeldBack, TargetAddress, TargetLine, Task
+from capsa.core.control.targets import Condition, DeviceMark, HeldBack, TargetAddress, TargetLine, Task
+from capsa.core.copies.grades import TargetCoverage
+from capsa.core.copies.locations import lacked_by_all
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
+from capsa.core.targets.layout import VERSION, Descriptor
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
@@ -23,16 +26,18 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.eviction import LocalCopyEviction
+from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.other_stores import OtherStoreRecovery
 from capsa.node.targets.progress import Progress
+from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, marks_of
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.seeding import Seeder
-from capsa.node.targets.site import Site
+from capsa.node.targets.site import EmptiedError, Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Places, read_descriptor, repair_descriptor
+from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
 from capsa.stores.targets.directory import AbsentError
 
 LOOK_SECONDS: Final = 15.0
@@ -65,14 +70,17 @@ class TargetKeeper(Component, TaskOwner):
         self.places = places
         self._context = context
         self._members = peers.members
+        self._liveness = peers.liveness
         self._pause = replication.pause
         self._inheritance_search = replication.inheritance_search
         self._last_count = replication.last_count
         self.recovery = TargetRecovery(context, peers, replication, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
-        self._updater = TargetUpdater(context, peers, replication, registry, self.recovery)
+        self._recovered = RecoveredComputers(context, peers)
+        self.locations = locations = TargetLocations(context, peers, replication.census, registry)
+        self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
         self._collector = TargetCollector(context, peers, registry, self._updater)
-        self._eviction = LocalCopyEviction(context, registry, self._updater)
+        self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
         self._seeder = Seeder(context, peers, replication, maintenance)
         self._sites: dict[str, Site] = {}
         self._catching_up: dict[str, asyncio.Task[None]] = {}
@@ -81,6 +89,11 @@ class TargetKeeper(Component, TaskOwner):
         replication.fetcher.read_targets = self.read
         replication.offloader.targets = self
         replication.releases.has_targets = lambda: bool(registry.records)
+
+    async def open(self) -> None:
+        """Recall the targets, and what recoveries have brought."""
+        await self.registry.open()
+        await self._recovered.open()
 
     async def run(self) -> None:
         """Own all work on targets until cancelled."""
@@ -97,10 +110,29 @@ class TargetKeeper(Component, TaskOwner):
         """Return the way to a target; `NotFoundError` if this computer has no such one."""
         record = self.registry.get(target)
         if target not in self._sites:
-            self._sites[target] = Site(
-                self._context, self.places, self.spawn, target, record.address, self.registry.key
-            )
+            self._sites[target] = self.make_site(target, record.address)
         return self._sites[target]
+
+    def make_site(self, target: str, address: TargetAddress, suffix: str = "") -> Site:
+        """Return a new way to one of this computer's targets. The losses that its readers meet are recorded."""
+        site = Site(self._context, self.places, self.spawn, target, address, self.registry.key, suffix)
+        site.losses = self.locations
+        return site
+
+    async def _locate(self, site: Site) -> Descriptor:
+        """Do as `Site.locate`, and record whether the target is unreadable."""
+        try:
+            descriptor = await site.locate()
+        except CapsaError as error:
+            await self._note(site.id, is_unreadable=not isinstance(error, AbsentError | EmptiedError))
+            raise
+        await self._note(site.id, is_unreadable=False)
+        return descriptor
+
+    async def _note(self, target: str, **fields: object) -> None:
+        """Change a target's record, unless the data directory takes nothing."""
+        with suppress(DiskError, NoSpaceError):
+            await self.registry.change(target, **fields)
 
     # --- how they are
 
@@ -109,8 +141,12 @@ class TargetKeeper(Component, TaskOwner):
         if look and not site.address.is_bucket:
             with suppress(CapsaError, TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
-                    await site.locate()
-        heads = record.heads
+                    await self._locate(site)
+                    if not site.turn.locked():  # else a task is changing the states
+                        async with site.turn:
+                            await self.locations.follow_states(site, await site.states())
+            record = self.registry.records.get(record.id, record)
+        heads, listing = record.heads, record.listing
         if await self._misses_discovery(record):
             heads = tuple(
                 mark for mark in heads if not self._members.is_revoked(self._config.owner, NodeId(mark.device))
@@ -120,9 +156,9 @@ class TargetKeeper(Component, TaskOwner):
             record.name,
             site.address,
             record.added,
-            record.updated,
+            min(record.updated, listing.time) if listing and listing.fault and listing.time else record.updated,
             heads,
-            is_current=await self._is_current(record),
+            is_current=await self.is_current(record),
             is_present=site.is_present,
             is_busy=site.turn.locked(),
             shares_disk=record.shares_disk,
@@ -133,23 +169,50 @@ class TargetKeeper(Component, TaskOwner):
             lacks=record.lacks,
             may_lack_inherited=bool(self._inheritance_search.unasked) or await self._last_count.may_lack_catalogs(),
             has_read_error=site.has_read_error,
+            fault=record.fault,
+            listed=None if listing is None else listing.time,
+            has_data=bool(listing and listing.states) and not record.is_catalog_damaged,
+            lacks_other_computers=self.lacks_other_computers(record),
         )
 
-    async def _is_current(self, record: TargetRecord) -> bool:
+    def lacks_other_computers(self, record: TargetRecord) -> bool:
+        """Return `TargetLine.lacks_other_computers`."""
+        copied = {head.device for head in self._updater.heads()}
+        others = [head for head in self._members.own_heads() if head.entries and head.device not in copied]
+        return record.lacks_recovered or not all(record.listing and record.listing.has(one) for one in marks_of(others))
+
+    async def is_current(self, record: TargetRecord) -> bool:
         """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.
 
         A member who has answered since its last update, or has left and handed on what it held, may have brought
         claims that the target lacks.
         """
+        if record.listing is None or record.listing.fault or record.is_damaged:
+            return False
         if not record.updated or record.failure or await self._misses_discovery(record):
             return False
         has_answered = set(record.unasked).difference(self._inheritance_search.unasked)
-        return not has_answered and set(marks_of(self._updater.heads())) <= set(record.heads)
+        marks = marks_of(self._updater.heads())
+        return not has_answered and set(marks) <= set(record.heads) and all(map(record.listing.has, marks))
 
     async def _misses_discovery(self, record: TargetRecord) -> bool:
         """Whether files of revoked computers have turned up that a target's last update did not know. No head tells."""
         kept = await self._last_count.recall()
         return record.discoveries != kept.discoveries or await self._last_count.lacks_claims()
+
+    async def find_coverage(self, lacking: Mapping[str, Set[int | bytes]], *, wants_copies: bool) -> TargetCoverage:
+        """Return what the targets have, given the parts that each is `lacking` and whether a claim `wants_copies`."""
+        rule, records = self.locations.rule(), self.registry.records
+        current = [target for target in lacking if target in records and await self.is_current(records[target])]
+        complete = (one for one in current if not lacking[one] and not self.lacks_other_computers(records[one]))
+        enough = [target for target in lacking if rule.is_enough([target], wants_copies)]
+        has_catalog = any(target in enough for target in current)
+        return TargetCoverage(
+            rule.replace_members,
+            has_catalog=bool(current),
+            has_enough=rule.replace_members and has_catalog and lacked_by_all(lacking, enough) == set(),
+            complete=tuple(complete),
+        )
 
     # --- tasks
 
@@ -161,21 +224,39 @@ class TargetKeeper(Component, TaskOwner):
                 if task in (Task.REMOVE, Task.ABANDON):
                     await self._remove(site, progress, fetch_back=task is Task.REMOVE)
                 elif task is Task.RECOVER:
-                    await site.locate()
-                    await self.recovery.recover(site, progress)
-                    self._inheritance_search.wake()
+                    await self._recover(site, progress)
                 else:
                     await self._update(site, task, progress)
             await self._measure(even_if_unchanged=task is Task.COLLECT)
         except CapsaError as error:
             raise _naming(error, name) from None
 
+    async def _recover(self, site: Site, progress: Progress) -> None:
+        await self._locate(site)
+        found, network = await site.states(), self._config.network
+        await self._recovered.note(Head.parse(signed, network) for _, state in found.newest for signed in state.heads)
+        await self.recovery.recover(site, progress)
+        await self.locations.follow_states(site, found)
+        await self.locations.strike(site.id, sorted(progress.lacking))
+        self._inheritance_search.wake()
+
+    async def _locate_for_writing(self, site: Site, progress: Progress) -> Descriptor:
+        """Find a target. Create an emptied bucket's target again under its id, so that what is left still counts."""
+        with suppress(EmptiedError):
+            return await self._locate(site)
+        config, record, progress.found_fault = self._config, self.registry.get(site.id), Condition.EMPTIED
+        descriptor = Descriptor(
+            VERSION, record.id, record.name, config.owner.hex(), config.network.hex(), record.bin_days
+        )
+        await create_target(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
+        return await self._locate(site)
+
     async def _update(self, site: Site, task: Task, progress: Progress) -> None:
         name, offered = self.registry.get(site.id).name, list[ReleaseNote]()
         if task is Task.COLLECT:
             offered, site.offered = list(site.offered.values()), {}
         try:
-            descriptor = await site.locate()
+            descriptor = await self._locate_for_writing(site, progress)
             progress.copied, site.evicted = progress.copied + site.evicted, 0
             await self.registry.move(site.id, site.address)
             await self.registry.change(site.id, bin_days=descriptor.bin_days)
@@ -188,6 +269,7 @@ class TargetKeeper(Component, TaskOwner):
                 await self._collector.collect(site, descriptor.bin_days, progress)
                 site.reopen()
                 await self._updater.update(site, progress, upkeep=True)
+            await self._eviction.rely_on_targets()
             await self._eviction.catch_up(site)
             await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
             if task is Task.COLLECT:
@@ -256,13 +338,24 @@ class TargetKeeper(Component, TaskOwner):
         return heads
 
     async def _note_failure(self, target: str, failure: str) -> None:
-        with suppress(DiskError, NoSpaceError):
-            await self.registry.change(target, failure=failure[:512])
+        await self._note(target, failure=failure[:512])
+
+    async def find_sole_claims(self, target: str) -> list[ClaimId]:
+        """Return the claims that would be lost without a target, in order."""
+        await self._eviction.rely_on_targets(for_local_damage=True)
+        return await self._eviction.find_sole_claims(self.registry.get(target).id)
 
     async def _remove(self, site: Site, progress: Progress, *, fetch_back: bool) -> None:
         if fetch_back:
-            await self._eviction.fetch_back(site, progress)
+            has_sole_claims = bool(await self.find_sole_claims(site.id))
+            try:
+                await self._eviction.fetch_back(site, progress)
+            except CapsaError:
+                if has_sole_claims:  # else the members have all that could not be fetched
+                    raise
         await self._eviction.give_up(site.id)
+        await self._note(site.id, listing=None)  # first, so that no process finds a listing without its rows
+        await self.locations.forget(site.id)
         await self.registry.remove(site.id)
         await site.forget()
         del self._sites[site.id]
@@ -270,6 +363,8 @@ class TargetKeeper(Component, TaskOwner):
     async def recover_other_store(self, address: TargetAddress, progress: Progress) -> None:
         """Take in the owner's data from another node's data directory or bucket."""
         await self._other_stores.recover(address, progress)
+        present = self._liveness.present()
+        await self._recovered.note(head for head in self._members.own_heads() if head.device not in present)
         self._inheritance_search.wake()
 
     async def seed(self, address: TargetAddress, progress: Progress) -> None:
@@ -309,10 +404,10 @@ class TargetKeeper(Component, TaskOwner):
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if not site.address.is_bucket:
                 await site.locate()
-            if loop_time() < site.rests_until or (await self._is_current(record) and not is_daily):
+            if loop_time() < site.rests_until or (await self.is_current(record) and not is_daily):
                 return
             await self.work(Task.UPDATE, site.id, Progress())
-            if is_daily and not site.address.is_bucket and await self._is_current(self.registry.get(site.id)):
+            if is_daily and not site.address.is_bucket and await self.is_current(self.registry.get(site.id)):
                 await self._scrub(site)
 
     async def _scrub(self, site: Site) -> None:
@@ -328,7 +423,7 @@ class TargetKeeper(Component, TaskOwner):
     @property
     def replace_holders(self) -> bool:
         """Whether a backup without a local copy relies on targets: there are some, and no other node."""
-        return bool(self.registry.records) and not self._members.others()
+        return self.locations.rule().replace_members
 
     async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
         """As `LocalCopyEviction.evict`."""

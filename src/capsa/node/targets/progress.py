@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from capsa.core.control.targets import SKIPPED_MAX, TargetWork
+from capsa.core.control.targets import SKIPPED_MAX, Condition, TargetWork
 from capsa.core.ids import BlockId, NodeId
 
 
@@ -33,6 +33,9 @@ class Progress(Struct):
     """The paths of all skipped files; `TargetWork` has only the first ones."""
     may_lack_newer: bool = False
     unreadable: int = 0
+    found_fault: Condition | None = None
+    lacks_recovered: bool = False
+    """As in `TargetRecord`."""
 
     def report(self, *, is_done: bool) -> TargetWork:
         return TargetWork(
@@ -51,4 +54,5 @@ class Progress(Struct):
             len(self.skipped),
             self.may_lack_newer,
             self.unreadable,
+            self.found_fault,
         )

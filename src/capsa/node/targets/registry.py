@@ -3,19 +3,38 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Set
+from collections.abc import Callable, Set
 from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.core.control.targets import TARGETS_MAX, DeviceMark, TargetAddress
+from capsa.core.control.targets import Condition, DeviceMark, TargetAddress
+from capsa.core.copies.grades import TARGETS_MAX
+from capsa.core.encoding import encode
 from capsa.errors import NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 
 _TARGETS: Final = "targets"
 _EARLIER_MAX: Final = 8
 _TARGETS_SIZE_MAX: Final = 64 * 1024 * 1024
+
+
+class Listing(Struct, frozen=True, array_like=True):
+    """The newest states that a target was last seen to have, one for each computer that writes to it."""
+
+    states: tuple[str, ...] = ()
+    """Their names."""
+    heads: tuple[DeviceMark, ...] = ()
+    """The newest head of each device that they have."""
+    time: int = 0
+    """The Unix time of the last one."""
+    fault: Condition | None = None
+    """`DAMAGED` or `EMPTIED`, if a state that it had before is gone."""
+
+    def has(self, mark: DeviceMark) -> bool:
+        """Whether the states have a head, or a later one of the same device."""
+        return any(one.device == mark.device and one.sequence >= mark.sequence for one in self.heads)
 
 
 class TargetRecord(Struct, frozen=True, array_like=True):
@@ -55,6 +74,25 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     """The members that had not listed the claims of the revoked computers then."""
     discoveries: int = 0
     """`KeptCount.discoveries` when that update began."""
+    listing: Listing | None = None
+    """The states whose parts `capsa.node.state.target_parts` has. None until it is seen after an upgrade from 0.4.0."""
+    revision: int = 0
+    """How often those rows have changed."""
+    is_damaged: bool = False
+    """Whether a read has missed a block on it since its last update."""
+    is_catalog_damaged: bool = False
+    """Whether a page was among these blocks. Then a new computer may find no file on it, so it counts for none."""
+    is_unreadable: bool = False
+    """Whether the last attempt to find it ended with an error other than its absence."""
+    lacks_recovered: bool = False
+    """Whether its last update left out recovered data of another computer, because no place had that data."""
+
+    @property
+    def fault(self) -> Condition | None:
+        """Return `TargetLine.fault`."""
+        if self.listing is not None and self.listing.fault is not None:
+            return self.listing.fault
+        return Condition.DAMAGED if self.is_damaged else Condition.UNREADABLE if self.is_unreadable else None
 
     def excuses(self, incomplete: Set[bytes], heads: tuple[DeviceMark, ...]) -> bool:
         """Whether incomplete parts concern only the snapshots that the target is known to lack."""
@@ -96,6 +134,11 @@ class TargetRegistry(Component):
             if (changed := replace(self.get(target), **fields)) != self.records[target]:
                 await self._save(self.records | {target: changed}, self.key)
 
+    async def change_with(self, write: Callable[[], None], target: str, **fields: Any) -> None:
+        """Do as `change`, in one transaction with what `write` writes to `state.db`."""
+        async with self._saving:
+            await self._save(self.records | {target: replace(self.get(target), **fields)}, self.key, write)
+
     async def move(self, target: str, address: TargetAddress) -> None:
         """Note where a target is now."""
         record = self.get(target)
@@ -106,7 +149,15 @@ class TargetRegistry(Component):
         async with self._saving:
             await self._save({name: one for name, one in self.records.items() if name != target}, self.key)
 
-    async def _save(self, records: dict[str, TargetRecord], key: bytes) -> None:
+    async def _save(
+        self, records: dict[str, TargetRecord], key: bytes, write: Callable[[], None] = lambda: None
+    ) -> None:
         ordered = sorted(records.values(), key=lambda record: (record.added, record.name))
-        await self._save_value(_TARGETS, _Stored(key, tuple(ordered)))
+        value = encode(_Stored(key, tuple(ordered)))
+
+        def write_all() -> None:
+            write()
+            self._state.set_value(_TARGETS, value)
+
+        await self._on_disk(self._state.database.write, write_all)
         self.key, self.records = key, {record.id: record for record in ordered}

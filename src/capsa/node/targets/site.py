@@ -7,18 +7,21 @@ import logging
 import math
 from collections.abc import AsyncIterator, Callable, Collection, Container, Coroutine, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
-from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE
+from capsa.core.batches import batched
+from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE, short_id
 from capsa.core.claims import ReleaseNote
 from capsa.core.control.targets import TargetAddress
 from capsa.core.ids import BlockId, Buffer, NodeId, block_id
+from capsa.core.messages import LIST_MAX
 from capsa.core.targets.layout import FOLDER, Descriptor
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import concurrently, loop_time
+from capsa.stores.bucket.base import BucketRefusedError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.directory import AbsentError
@@ -32,6 +35,23 @@ _LOOK_AGAIN_SECONDS: Final = 2.0
 _TRY_AGAIN_SECONDS: Final = 60.0
 """The same for one that failed: a share that hangs takes long to show it."""
 _log = logging.getLogger(__name__)
+
+
+class EmptiedError(BucketRefusedError):
+    """The bucket of a target answers, and has no descriptor. Unlike a disk, a bucket cannot just be unplugged."""
+
+    def __init__(
+        self, message: str = "The target was emptied.", hint: str = "Run 'capsa target sync' to fill it again."
+    ) -> None:
+        super().__init__(message, hint)
+
+
+class LossRecord(Protocol):
+    """Is told what any reader finds to be gone from a target, which is given by its id."""
+
+    async def strike(self, target: str, blocks: Sequence[BlockId]) -> None: ...
+
+    async def note_emptied(self, target: str) -> None: ...
 
 
 class _OpenStore(Struct):
@@ -74,6 +94,8 @@ class Site(Component):
         """The bytes that were moved to it since its last update, which reports them as its own."""
         self.offered: dict[bytes, ReleaseNote] = {}
         """The releases that the next collection writes if the target is full, by their digests."""
+        self.losses: LossRecord | None = None
+        """None for the target of another member, of which this computer keeps no record."""
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
@@ -86,6 +108,8 @@ class Site(Component):
         self._absent_until = -math.inf
         self._prefixes: Sequence[str] | None = None
         """The prefixes that readers search; None until the states were listed."""
+        self._struck = set[BlockId]()
+        """The damaged blocks that `losses` was told of since the target was last located."""
 
     @property
     def requests(self) -> Requests:
@@ -102,6 +126,10 @@ class Site(Component):
         found = None
         try:
             found = await read_descriptor(self._places, self.address)
+            if self.address.is_bucket and (found is None or found.id != self.id):
+                failure = EmptiedError() if found is None else _replaced()
+                if self.losses is not None:
+                    await self.losses.note_emptied(self.id)
         except CapsaError as error:
             failure = error
         if found is None or found.id != self.id:
@@ -112,7 +140,7 @@ class Site(Component):
                     break
         is_quick = isinstance(failure, AbsentError)
         self._absent_until = loop_time() + (_LOOK_AGAIN_SECONDS if is_quick else _TRY_AGAIN_SECONDS)
-        self._prefixes = None
+        self._prefixes, self._struck = None, set()
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
             raise failure
@@ -221,8 +249,7 @@ class Site(Component):
     async def forget(self, prefixes: Collection[str] | None = None) -> None:
         """Close some stores, by default all, and delete what this computer keeps of them."""
         async with self._opening:
-            known = await self._on_disk(self._storage.disk.names, self._folder)
-            for prefix in known if prefixes is None else prefixes:
+            for prefix in await self.used_prefixes() if prefixes is None else prefixes:
                 if prefix in self._open:
                     await self._close(prefix)
                 await self._on_disk(remove_local_files, self._disk_of(prefix))
@@ -254,20 +281,69 @@ class Site(Component):
                 raise AbsentError
             await self.locate()
         try:
-            return await self._search(block, own_prefix)
+            data = await self._search(block, own_prefix)
         except AbsentError:
             await self.locate()
-            return await self._search(block, own_prefix)
+            data = await self._search(block, own_prefix)
+        if data is None and block not in self._struck:
+            await self.report_losses([block], own_prefix)
+        return data
 
     async def _search(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
-        if (prefixes := self._prefixes) is None:
-            listing = await self.states()
-            used = await self._on_disk(self._storage.disk.names, self._folder) if own_prefix else []
-            prefixes = self._prefixes = [*listing.authentic, *(one for one in used if one in listing.doubtful)]
-        for prefix in dict.fromkeys((own_prefix, *prefixes) if own_prefix else prefixes):
-            with suppress(NotFoundError):
+        for prefix in await self._searched_prefixes(own_prefix):
+            with suppress(NotFoundError, UnreadableError):  # a bad sector makes the store count the block as damaged
                 async with self.using(prefix) as store:
                     if block_id(data := await store.get(block)) == block:
                         return data
                     await store.quarantine([block])  # the next update writes it again
         return None
+
+    async def _searched_prefixes(self, own_prefix: str | None) -> list[str]:
+        if (prefixes := self._prefixes) is None:
+            listing = await self.states()
+            used = await self.used_prefixes() if own_prefix else []
+            prefixes = self._prefixes = [*listing.authentic, *(one for one in used if one in listing.doubtful)]
+        return list(dict.fromkeys((own_prefix, *prefixes) if own_prefix else prefixes))
+
+    async def used_prefixes(self) -> list[str]:
+        """Return the prefixes of the stores that this computer has opened before."""
+        return await self._on_disk(self._storage.disk.names, self._folder)
+
+    async def find_missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Return those blocks that no store on the target has, by their indexes."""
+        return await self._find_missing(blocks, short_id(self._config.node))
+
+    async def _find_missing(self, blocks: Sequence[BlockId], own_prefix: str | None) -> list[BlockId]:
+        missing = list(blocks)
+        for prefix in await self._searched_prefixes(own_prefix) if missing else ():
+            async with self.using(prefix) as store:
+                missing = [block for some in batched(missing, LIST_MAX) for block in await store.missing(some)]
+            if not missing:
+                break
+        return missing
+
+    async def find_intact(self, blocks: Sequence[BlockId]) -> set[BlockId]:
+        """Read those blocks that an index lists, and return the intact ones. The others leave that index."""
+        listed, own_prefix = set(blocks).difference(await self.find_missing(blocks)), short_id(self._config.node)
+        return {block for block in sorted(listed) if await self._search(block, own_prefix) is not None}
+
+    async def report_losses(self, missed: Sequence[BlockId] = (), own_prefix: str | None = None) -> None:
+        """Tell `losses` which blocks no store has intact, of the `missed` ones and those that open stores have lost.
+
+        One missed block may have shown that a whole object is gone.
+        """
+        damaged = set[BlockId]()
+        for prefix in list(self._open):
+            async with self.using(prefix) as store:
+                damaged.update(await store.known_damaged())
+        lost = await self._find_missing(sorted(damaged.union(missed) - self._struck), own_prefix)
+        if lost and self.losses is not None:
+            await self.losses.strike(self.id, lost)
+        self._struck |= damaged.intersection(lost)
+
+
+def _replaced() -> BucketRefusedError:
+    return BucketRefusedError(
+        "The target was emptied, and another target was created in its place.",
+        "Remove it with 'capsa target remove'. To use the new one, run 'capsa target add'.",
+    )

@@ -19,7 +19,8 @@ from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import DeviceMark
-from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId
+from capsa.core.copies.locations import ClaimSpan
+from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.signatures import encode_signed
 from capsa.core.targets.deletion import reserve_size
@@ -31,13 +32,15 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
+from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.progress import Progress
+from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blocks, marks_of
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
 from capsa.stores.targets.reserve import fill_reserve
-from capsa.stores.targets.states import States
+from capsa.stores.targets.states import AuthenticState, StateListing, States
 from capsa.stores.targets.store import TargetStore
 
 UPKEEP_SECONDS: Final = 20 * 3600
@@ -71,6 +74,10 @@ class _Copy(Struct):
     releases: set[bytes] = set()
     still_listed: Set[ClaimId] = frozenset()
     """As `TargetUpdater.still_listed`: these claims count as not released."""
+    in_other_stores: Set[bytes] = frozenset()
+    """The parts that the stores of other computers on the same target have in full."""
+    unrecorded: Sequence[ClaimSpan] = ()
+    """The claims of the puts that had not ended when the heads were read."""
 
 
 class TargetUpdater(Component):
@@ -83,6 +90,8 @@ class TargetUpdater(Component):
         replication: ReplicationStack,
         registry: TargetRegistry,
         recovery: TargetRecovery,
+        recovered: RecoveredComputers,
+        locations: TargetLocations,
     ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
@@ -94,14 +103,24 @@ class TargetUpdater(Component):
         self._last_count = replication.last_count
         self._registry = registry
         self._recovery = recovery
-        self._foreign: dict[bytes, int] = {}
-        """The parts of the owner's other computers, and by which statements: a revocation makes them this one's."""
+        self._recovered = recovered
+        self._locations = locations
+        self._foreign: dict[bytes, NodeId] = {}
+        """The computers that signed the parts which were found to be another's, by the digests of these parts."""
 
     def heads(self) -> list[Head]:
-        """Return the heads of this computer's catalog: its own, and those of the revoked computers."""
-        own = self._members.chain.own
-        devices = {self._config.node, own.device, *own.ended, *self._members.revoked()}
+        """Return the heads that go to targets: this computer's, the inherited ones, and those that it carries."""
+        devices = self._own_devices() | self._recovered.carried()
         return [head for head in self._members.own_heads() if head.device in devices]
+
+    def _own_devices(self) -> set[NodeId]:
+        own = self._members.chain.own
+        return {self._config.node, own.device, *own.ended, *self._members.revoked()}
+
+    def _copied_homes(self) -> set[NodeId]:
+        """Return the computers whose claim parts go to targets."""
+        carried = map(self._members.home_of, self._recovered.carried())
+        return {self._config.node, *self._members.revoked_devices(), *carried}
 
     async def still_listed(self) -> set[ClaimId]:
         """Return the claims that another computer has released, while this computer's own catalog still lists them."""
@@ -113,7 +132,7 @@ class TargetUpdater(Component):
         """Let targets get the releases of other computers, unless one of these has a newer head than those `marks`."""
         await self._inheritance_search.wait(_INHERITANCE_SECONDS)  # it may bring further releases
         noted = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
-        own, copied = {head.device for head in self.heads()}, {mark.device: mark.sequence for mark in marks}
+        own, copied = self._own_devices(), {mark.device: mark.sequence for mark in marks}
         others = (head for head in self._members.own_heads() if head.device not in own)
         if noted and all(head.sequence <= copied.get(head.device, 0) for head in others):
             await self._on_disk(self._state.change_values, {}, [REMOVED_ELSEWHERE + name for name in noted])
@@ -167,7 +186,11 @@ class TargetUpdater(Component):
         unasked, awaited = self._inheritance_search.unasked, self._inheritance_search.awaited()
         revoked, record, now = self._members.revoked_devices(), self._registry.get(site.id), int(self._clock.now())
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
+        found = await site.states()
+        await self._locations.follow_states(site, found)
+        progress.found_fault = progress.found_fault or self._registry.get(site.id).fault
         async with self.writing(site) as (store, prefix, states):
+            others = [one for one in found.newest if one.name.prefix != prefix]
             name, newest = states.newest or (None, None)
             progress.skipped.update(map(str, states.rejected_newer))
             is_known = newest is not None and (str(name), newest.digest) == (record.state, record.state_digest)
@@ -175,13 +198,14 @@ class TargetUpdater(Component):
                 await self._recovery.take_in(site, store, states, Progress())
                 progress.was_ahead = True
             await self._take_in_others(site, prefix)
+            await self._follow_carried(site, found, prefix)
             # Before the parts are listed: this update may miss a claim that is signed again later.
             discoveries = (await self._last_count.recall()).discoveries
             lacked_claims = await self._last_count.lacks_claims()
             await self._fill_reserve(site, store, prefix, is_first=newest is None)
-            if check:
-                await self.scrub(store, 0, None)
+            await self._find_damage(site, store, others, check=check)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
+            copy.in_other_stores = await self._find_in_other_stores(site, others)
             releases = await self._find_releases(store) if upkeep else []
             copy.still_listed = await self.still_listed()
             releases = self._without(releases, copy.still_listed)
@@ -210,6 +234,7 @@ class TargetUpdater(Component):
                 name = following
                 await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
+            await self._locations.note_update(site, [*others, AuthenticState(name, state)], copy.unrecorded)
             done = partial(
                 self._registry.change,
                 site.id,
@@ -219,6 +244,7 @@ class TargetUpdater(Component):
                 inherited=marks_of(inherited),
                 unasked=tuple(unasked),
                 discoveries=discoveries,
+                lacks_recovered=progress.lacks_recovered,
             )
             if not progress.lacking:
                 await done(lacks=(), excused=())
@@ -263,13 +289,55 @@ class TargetUpdater(Component):
                     if await self._recovery.take_in(site, store, states, Progress()):
                         await self._registry.change(site.id, taken=(*taken, str(states.newest.name)))
 
+    async def _follow_carried(self, site: Site, found: StateListing, used: str) -> None:
+        """Take in what the carried computers have written to a shared target since they were recovered from.
+
+        Without a network between them, this computer would otherwise miss their removals, and take these for losses.
+        """
+        carried = self._recovered.carried()
+        known = {head.device: head.sequence for head, _ in self._members.own_newest() if head.device in carried}
+        for prefix, states in found.authentic.items() if known else ():
+            signed = states.newest.state.heads if states.newest and prefix != used else ()
+            heads = [Head.parse(one, self._config.network) for one in signed]
+            if any(head.sequence > known.get(head.device, head.sequence) for head in heads):
+                await self._recovered.note(heads)
+                async with site.using(prefix) as store:
+                    await store.compare()
+                    await self._recovery.take_in(site, store, states, Progress())
+
+    async def _find_damage(
+        self, site: Site, store: TargetStore, others: Sequence[AuthenticState], *, check: bool
+    ) -> None:
+        """Record what is gone from this computer's `store`, and from the other stores that it has read from.
+
+        That comes before anything is copied, which may fail. With `check`, all their objects are read.
+        """
+        if check:
+            await self.scrub(store, 0, None)
+        for prefix in sorted({one.name.prefix for one in others}.intersection(await site.used_prefixes())):
+            async with site.using(prefix) as other:
+                await other.compare()
+                if check:
+                    await self.scrub(other, 0, None)
+        await self._locations.recheck(site)
+        await site.report_losses(own_prefix=short_id(self._config.node))
+
+    async def _find_in_other_stores(self, site: Site, others: Sequence[AuthenticState]) -> set[bytes]:
+        """Return `_Copy.in_other_stores`."""
+        if not others or not self._recovered.carried():
+            return set()
+        listed = {part for _, state in others for part in set(state.parts) - state.with_gaps}
+        return listed - await self._locations.parts_with_gaps(site.id)
+
     # --- copying
 
     async def _begin(self, store: TargetStore, last: TargetState | None, *, is_trusted: bool) -> _Copy:
         """Return what a store has by its `last` state. Unless that `is_trusted`, all blocks are looked for."""
         copy, owner = _Copy(), self._config.owner
         if last is not None and is_trusted:
-            copy.whole = set(last.parts).difference(last.with_gaps).intersection(await store.parts(owner))
+            devices = {Head.parse(signed, self._config.network).device for signed in last.heads}
+            if devices <= {head.device for head in self.heads()}:  # else it lists parts of a computer that is back
+                copy.whole = set(last.parts).difference(last.with_gaps).intersection(await store.parts(owner))
             for signed in last.releases:
                 claims = ReleaseNote.parse(signed, self._config.network).claims
                 if len(await store.released(owner, claims)) < len(set(claims)):
@@ -319,10 +387,12 @@ class TargetUpdater(Component):
         for _ in range(_ROUNDS_MAX):
             heads = self.heads()
             parts = await self._storage.store.parts(self._config.owner)
-            new = [one for one in parts if one not in tried and self._foreign.get(one) != self._members.changes]
+            copy.unrecorded = await self._on_disk(self._state.target_parts.spans_of_open_puts)
+            homes = self._copied_homes()
+            new = [one for one in parts if one not in tried and self._foreign.get(one, self._config.node) in homes]
             is_last = len(new) <= _HELD_PARTS_MAX and heads == self.heads()
             for digests in batched(new, _HELD_PARTS_MAX if is_last else 1):
-                due = [one for digest in digests if (one := await self._read_part(digest, copy.still_listed))]
+                due = [one for digest in digests if (one := await self._read_part(digest, homes, copy))]
                 is_last &= heads == self.heads()
                 for one in due:
                     await self._add_part(site, store, one.part, one.blocks, copy, progress)
@@ -332,12 +402,16 @@ class TargetUpdater(Component):
                 return heads
         raise BusyError("Your files changed faster than they could be copied.", "Try again when less is stored.")
 
-    async def _read_part(self, digest: bytes, still_listed: Set[ClaimId]) -> _Due | None:
+    async def _read_part(self, digest: bytes, homes: Set[NodeId], copy: _Copy) -> _Due | None:
+        """Return what a target needs of a part; None unless one of these `homes` has signed it."""
         if (part := await self._storage.readable_part(digest)) is None:
             return None
-        if not self._members.is_own(part):
-            self._foreign[digest] = self._members.changes
+        if part.home not in homes:
+            self._foreign[digest] = part.home
             return None
+        if digest in copy.in_other_stores and not self._members.is_own(part):
+            return None
+        still_listed = copy.still_listed
         blocks, released = (
             await live_blocks(self._segments, part, self._clock.now()),
             await self._segments.released_in(digest),
@@ -370,6 +444,14 @@ class TargetUpdater(Component):
             released = set(await self._segments.released_in(part.digest)) - copy.still_listed
             if blocks_only_of(part, unneeded, released).issuperset(lacking):
                 copy.omitted[part.digest], lacking = OmittedClaims(part.digest, tuple(sorted(unneeded))), []
+        if lacking and not self._members.is_own(part) and not await self._find_elsewhere(site, lacking):
+            # A carried computer's lost data must not block all updates: only that computer could release all of it.
+            claims = {item.claim for item in part.items if not set(item.ids).isdisjoint(lacking)}
+            copy.omitted[part.digest], progress.lacks_recovered = (
+                OmittedClaims(part.digest, tuple(sorted(claims))),
+                True,
+            )
+            lacking = []
         await self._note_lacking(site, lacking, progress)
         (copy.incomplete if lacking else copy.whole).add(part.digest)
 
@@ -412,12 +494,13 @@ class TargetUpdater(Component):
     async def _note_lacking(self, site: Site, blocks: Sequence[BlockId], progress: Progress) -> None:
         """Count blocks that a target cannot get. If this computer relied on it for them, they are damaged here, too."""
         progress.lacking.update(blocks)
-        places = self._storage.tier.places
-        found = await places.find(blocks)
-        progress.elsewhere.update(block for block, targets in found.items() if targets - {site.id})
-        if relied_on := [block for block, targets in found.items() if site.id in targets]:
-            await places.remove(site.id, relied_on)
-            await self._segments.quarantine(await self._storage.store.missing(relied_on))
+        progress.elsewhere.update(await self._find_elsewhere(site, blocks))
+        await self._storage.tier.stop_relying(site.id, blocks)
+
+    async def _find_elsewhere(self, site: Site, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Return those blocks that other targets have in place of the local copy."""
+        found = await self._storage.tier.places.find(blocks)
+        return [block for block, targets in found.items() if targets - {site.id}]
 
     # --- the state
 

@@ -134,6 +134,23 @@ class TargetTier(StoreWrapper):
         self._only = ""
         self._disregarded = list[BlockId]()
 
+    @property
+    def sole_target(self) -> str:
+        """Return the id that `rely_only_on` was given; empty while all targets are relied on."""
+        return self._only
+
+    async def stop_relying(self, target: str, blocks: Sequence[BlockId]) -> bool:
+        """Note that a target lacks these blocks; return whether it took the place of the local copy of any.
+
+        Such a block counts as damaged from now on, unless another target has it.
+        """
+        relied_on = {block: all_of for block, all_of in (await self.places.find(blocks)).items() if target in all_of}
+        # First, so that no block is forgotten in both places if the process dies.
+        if lost := await self._segments.missing([block for block, all_of in relied_on.items() if len(all_of) == 1]):
+            await self._segments.quarantine(lost)
+        await self.places.remove(target, relied_on)
+        return bool(relied_on)
+
     async def rely_only_on(self, target: str) -> None:
         """Count the blocks that are only on other targets as damaged, until `rely_on_all`."""
         self._only, self._disregarded, after = target, (disregarded := list[BlockId]()), b""

@@ -233,8 +233,8 @@ def test_a_second_disk_is_filled_from_the_folder_and_the_snapshots_that_it_lacks
 
 def test_a_target_on_the_same_disk_is_never_safe_and_one_within_the_folder_is_not_backed_up(ann):
     (inside := ann.docs / "backup").mkdir()
-    assert "on the same disk" in ann.backup("--to", inside).stderr
-    ann.backup()
+    assert "on the same disk" in ann.backup("--to", inside, code=4).stderr
+    ann.backup(code=4)
     assert ann.restored().keys() == {"note", "sub/film"}
     assert "on one disk only" in str(ann("status").last["reasons"])
 
@@ -284,8 +284,8 @@ def test_an_earlier_mount_point_stays_empty_and_a_folder_on_the_disk_itself_is_n
     ann.usb.mkdir()
     ann.backup("--to", moved)
     write(photos := moved / "photos", {"sea": "blue"})
-    assert "on the same disk" in ann("backup", photos).stderr
-    ann.backup("--to", moved)
+    assert "on the same disk" in ann("backup", photos, code=4).stderr
+    ann.backup("--to", moved, code=4)
     assert ann("status").last["health"] == "degraded"
     ann.unplug(moved)
     ann.backup("--to", ann.usb, code=1)

@@ -279,7 +279,8 @@ async def _back_up(
         screen.say(safe_line(line))
     show_updates(done.targets, [done.target], screen)
     made, pinned, late = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned, done.late))
-    facts = {name: value for name, value in asdict(done).items() if name not in ("snapshot", "remote_copies")}
+    left_out = ("snapshot", "remote_copies", "has_enough_targets")
+    facts = {name: value for name, value in asdict(done).items() if name not in left_out}
     screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned, "late": late}})
     if made:
         screen.document({"snapshot": made})
@@ -313,14 +314,14 @@ def _summary(
         f"{count_of(made.files, 'file')}, {show_size(made.size)}"
         + (f"; {count_of(done.forgotten, 'older one')} forgotten" if done.forgotten else ""),
     ]
-    if done.alone and not done.targets:
+    if not (outlook.others or done.targets):
         lines.append("Stored on this computer only. Add a destination with '--to DISK' or 'capsa invite'.")
-    elif copies and not done.alone:
+    elif copies and outlook.others:
         rest = f"; {outlook.explain(copies.wanted)}" if done.exit_code == Exit.FEWER_COPIES else ""
         rest = f"; no space for more at {join(done.full)}, see 'capsa status'" if done.full else rest
         lines.append(f"{_show_places(copies, done.holders, here=not done.remote)}{rest}")
     if done.remote:
-        where = "targets" if done.alone else "other computers"
+        where = "other computers" if outlook.others else "targets"
         lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on {where}.")
     if done.schedule:
         [rule] = [rule for rule in kept_rules(connection.home.root) if rule.key == done.key]

@@ -85,12 +85,17 @@ def main(options: Namespace, screen: Screen) -> Exit:
         words = ask_words("Type the 24 recovery words from your paper, or press Enter to skip: ").strip() or None
     done = run(_drill(options, screen, words))
     summary = asdict(replace(done, missed=()))
-    screen.document(without_empty(summary, "missed", "targets", "absent_targets", "lost_catalogs"))
+    screen.document(without_empty(summary, "missed", "targets", "absent_targets", "lost_catalogs", "partial_targets"))
     if done.files:
         lists = f", and the lists of {count_of(done.snapshots, 'snapshot')}" if done.snapshots else ""
         screen.say(f"{done.files:,} of {count_of(done.stored, 'file')} fetched ({show_size(done.size)}){lists}.")
     if done.targets and not done.lost_catalogs:
         screen.say(one_line(f"A new computer could recover from {join(done.targets)} with your recovery words alone."))
+    if done.partial_targets:
+        names = join(done.partial_targets)
+        screen.say(
+            one_line(f"This computer's files came back from {names}, but not all of your other computers' are there.")
+        )
     if done.absent_targets:
         screen.note(one_line(f"Not tried, since not plugged in or not readable: {join(done.absent_targets)}."))
     if done.words_checked:

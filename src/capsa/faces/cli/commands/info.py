@@ -73,7 +73,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if fields["movable"]:
         screen.result("  movable: repacking may invalidate its cap, unless the cap came from 'capsa share'")
     blocks, counted = count_of(proof.blocks, "block"), f", {show_version_copies(copies)}"
-    screen.result(f"  {blocks}{'' if proof.is_alone and proof.targets else counted}")
+    screen.result(f"  {blocks}{'' if copies.is_safe_on_targets else counted}")
     if proof.only_on_targets:
         screen.result(f"  no local copy of {count_of(proof.only_on_targets, 'block')}: reading needs a target")
     if copies.offloaded:

@@ -12,8 +12,8 @@ from msgspec.structs import asdict
 
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
 from capsa.api.members.loss import try_to_foresee
-from capsa.api.targets.listing import ask_sole_targets
-from capsa.core.health.targets import name_with_times, protecting
+from capsa.api.targets.listing import find_recovery_targets
+from capsa.core.health.targets import name_with_times
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
@@ -58,12 +58,12 @@ async def main(options: Namespace, screen: Screen) -> None:
             screen.document(await undo_leaving(context))
             screen.say("This computer stays in the network.")
             return
-        targets = protecting(await ask_sole_targets(context))
+        targets = await find_recovery_targets(context)
         if not options.yes:
             sentences = [_LAST] if await is_last_device(context) else []
             if targets:
                 where = safe_line(name_with_times(targets, moment(context.clock.now()).astimezone()))
-                sentences = [f"No other computer is in this network. Your files stay on {where}."]
+                sentences = [f"No other computer is in this network. Your backups stay on {where}."]
             if options.now and somebody_is_there():
                 sentences += warnings_of(await try_to_foresee(context, {context.home.node}))
             await confirm(

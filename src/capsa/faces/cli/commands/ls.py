@@ -71,7 +71,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         async with gathering(screen):
             async for copies in list_files(view, asked):
                 version, found = copies.version, True
-                lacking += copies.under_replicated
+                lacking += copies.lacks_copies
                 if copies.away:
                     away |= {line.node: line for line in copies.away}
                 if screen.json:

@@ -166,7 +166,9 @@ async def _remove(connection: HomeConnection, options: Namespace, screen: Screen
         return replace(connection, opened=await CommandUnlocker(options)(connection.home, connection.link))
 
     with Progress(screen, "target") as progress:
-        target = await stop_using_target(connection, options.name, unlock, force=options.force, progress=progress)
+        target = await stop_using_target(
+            connection, options.name, unlock, force=options.force, progress=progress, on_loss=screen.warn
+        )
     screen.document(target)
     screen.say(safe_line(f"{target.name} is no longer updated. Nothing was deleted from it."))
 

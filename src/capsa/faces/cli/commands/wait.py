@@ -54,10 +54,11 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     targets: list[str] = []
 
     def show_targets(names: Sequence[str], have_all: bool) -> None:
-        targets[:] = names
         if have_all:
-            screen.say(safe_line(f"{'These files are' if keys else 'Everything is'} on {join(names)}."))
+            where = join(names) or "your targets together"
+            screen.say(safe_line(f"{'These files are' if keys else 'Everything is'} on {where}."))
         else:
+            targets[:] = names
             screen.note(safe_line(f"Waiting for a target to be plugged in and updated: {', '.join(names)}."))
 
     async with at_home(options, keys=True, members=True) as context:

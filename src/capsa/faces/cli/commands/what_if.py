@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from capsa.api.copies.what_if import predict
 from capsa.api.members.network import ask_balance
 from capsa.api.results import Loss
-from capsa.api.targets.listing import ask_sole_targets
-from capsa.core.health.targets import protecting
+from capsa.api.targets.listing import find_recovery_targets
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.exits import Exit
@@ -47,7 +46,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         loss = await predict(context, options.names)
         here = any(one.node == format_id(context.home.node) for one in loss.nodes)
         kept = (await ask_balance(context)).kept_for if here else 0
-        command = "capsa recover --from TARGET" if protecting(await ask_sole_targets(context)) else "capsa recover"
+        command = "capsa recover --from TARGET" if await find_recovery_targets(context) else "capsa recover"
     screen.document(loss_as_json(loss))
     screen.result(paragraphs(loss_lines(loss)))
     if kept:

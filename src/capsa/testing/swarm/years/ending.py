@@ -25,7 +25,8 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.catalog.heads import newest
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.health.files import SECOND_COPY, Safety
+from capsa.core.health.files import Safety
+from capsa.core.health.sentences import SECOND_COPY
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
 from capsa.testing.swarm.violations import Invariant, violated

@@ -1,0 +1,67 @@
+"""Name the data that has no other known location than one target."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.needs.walk import NeededData
+from capsa.core.control.targets import ListSoleClaims, SoleClaims, TargetLine
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, join
+from capsa.errors import CapsaError, UnknownKindError
+
+_NAMED_MAX: Final = 3
+
+
+async def describe_sole_copies(connection: HomeConnection, target: TargetLine) -> str:
+    """Return a sentence on what would be lost without a target; empty if nothing would.
+
+    Files and snapshots are named only if the keys are unlocked and the catalog can be read.
+    """
+    if not (claims := await _ask_sole_claims(connection, target.id)):
+        return ""
+    if connection.opened is not None:
+        with suppress(CapsaError):
+            if named := await _name_needs(connection, claims):
+                return f"Only {target.name} has {named}."
+    return f"Only {target.name} has some of your data."
+
+
+async def _ask_sole_claims(connection: HomeConnection, target: str) -> set[bytes]:
+    found, after = set[bytes](), b""
+    with suppress(UnknownKindError):  # a node of an earlier release still runs
+        while claims := (await connection.link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
+            found.update(claims)
+            after = claims[-1]
+    return found
+
+
+async def _name_needs(connection: HomeConnection, claims: set[bytes]) -> str:
+    """Return `2 files (a and b) and data of 1 snapshot (1a2b3c4d)` for the needed data under these claims."""
+    needed = await NeededData.open(connection.link, await connection.contents())
+    paths, files, earlier_versions, snapshot_bits = list[str](), 0, 0, 0
+    async for need in needed.everything():
+        if need.claim not in claims:
+            continue
+        snapshot_bits |= need.snapshots
+        if need.version is not None and need.is_current:
+            files += 1
+            paths += [need.version.key] if len(paths) < _NAMED_MAX else []
+        elif need.version is not None and need.view is not None:
+            earlier_versions += 1
+    snapshots = [one.id[:ID_SHOWN] for one in needed.select(snapshot_bits)]
+    named = []
+    if files:
+        named.append(f"{count_of(files, 'file')} ({_list_first(paths, files)})")
+    if earlier_versions:
+        named.append(count_of(earlier_versions, "earlier version"))
+    if snapshots:
+        named.append(f"data of {count_of(len(snapshots), 'snapshot')} ({_list_first(snapshots, len(snapshots))})")
+    return join(named)
+
+
+def _list_first(names: list[str], total: int) -> str:
+    more = [f"{total - _NAMED_MAX:,} more"] if total > _NAMED_MAX else []
+    return join([*names[:_NAMED_MAX], *more])

@@ -1,0 +1,126 @@
+"""Add targets to what the nodes have of a claim: the one place that decides what a target is worth.
+
+A target *counts* for a claim if its newest states list all of the claim's parts, and no block of the claim is known to
+be missing or damaged there. It is an *independent* copy if it is not on the same disk as the owner's files.
+
+Targets never lower the number of copies that are wanted at members. While the network has no other node, one
+independent target is enough.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence, Set
+from typing import TypeAlias, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.copies.grades import Grade, Replication, TargetShare
+
+Part = TypeVar("Part")
+Gaps: TypeAlias = Mapping[str, int]
+"""The targets that list one claim part, by their ids. Each has the blocks that do not count there, as bits by index."""
+
+
+class ClaimSpan(Struct, frozen=True, gc=False):
+    """The blocks that one claim has in one claim part."""
+
+    claim: bytes
+    part: bytes
+    """The digest of the part."""
+    first: int
+    """The index of the claim's first block in the part."""
+    blocks: int
+
+    @property
+    def bits(self) -> int:
+        """Return the blocks as bits by their index."""
+        return ((1 << self.blocks) - 1) << self.first
+
+
+class TargetRule(Struct, frozen=True):
+    """Which of this computer's targets may count, and for how much."""
+
+    usable: tuple[str, ...] = ()
+    """The ids of the targets from which a new computer could recover, as far as is known."""
+    independent: frozenset[str] = frozenset()
+    """Those of them that are not on the same disk as the owner's files."""
+    replace_members: bool = False
+    """Whether this computer has targets, and the network has no other node."""
+
+    def is_enough(self, targets: Sequence[str], goal: int) -> bool:
+        """Whether some targets are enough in place of `goal` copies at members.
+
+        An owner who asks for no copies has not asked for an independent one, so any target will do.
+        """
+        return not self.independent.isdisjoint(targets) or (bool(targets) and not goal)
+
+
+def find_counting_targets(
+    spans: Iterable[ClaimSpan], gaps: Mapping[bytes, Gaps], rule: TargetRule
+) -> dict[bytes, tuple[str, ...]]:
+    """Return the ids of the targets that count for each claim, given all of its spans and the gaps of their parts."""
+    found: dict[bytes, tuple[str, ...]] = {}
+    for span in spans:
+        listing, bits = gaps.get(span.part, {}), span.bits
+        candidates = found.get(span.claim, rule.usable)
+        found[span.claim] = tuple(one for one in candidates if one in listing and not listing[one] & bits)
+    return found
+
+
+def lacked_by_all(lacking: Mapping[str, Set[Part]], targets: Iterable[str]) -> set[Part] | None:
+    """Return the parts that each of some targets is `lacking`; None if there is no target, which lacks everything."""
+    sets = [set(lacking[target]) for target in targets]
+    return set.intersection(*sets) if sets else None
+
+
+def grade_with_targets(at_nodes: Replication, targets: tuple[str, ...], rule: TargetRule) -> Replication:
+    """Return how a claim is kept in all places, given what the nodes have of it and the `targets` that count for it."""
+    if not at_nodes.claimed or not (targets or rule.replace_members):
+        return at_nodes
+    grade, is_only_on_targets = at_nodes.grade, bool(targets) and at_nodes.grade is Grade.LOST
+    if is_only_on_targets:
+        grade = Grade.UNKNOWN  # it is not lost, but nothing has read it from the target since the nodes lost it
+    elif rule.replace_members and grade < Grade.UNKNOWN and not rule.independent.isdisjoint(targets):
+        grade = Grade.SAFE
+    goal = at_nodes.goal - at_nodes.waived
+    return replace(
+        at_nodes,
+        grade=grade,
+        targets=targets,
+        is_only_on_targets=is_only_on_targets,
+        has_enough_targets=rule.is_enough(targets, goal) if rule.replace_members else None,
+    )
+
+
+class ShareCount:
+    """Adds up how much of the needed data each target has."""
+
+    def __init__(self) -> None:
+        self._files = Counter[tuple[str, ...]]()
+        """How many current files are on each combination of targets."""
+        self._rest = set[tuple[str, ...]]()
+        """The combinations of targets on which any other needed data is."""
+        self._with_last_copies = set[str]()
+
+    def add(self, replication: Replication, *, is_file: bool) -> None:
+        """Count one needed claim, which is that of a current file, or else of any other needed data."""
+        if is_file:
+            self._files[replication.targets] += 1
+        else:
+            self._rest.add(replication.targets)
+        if replication.is_only_on_targets:
+            self._with_last_copies.update(replication.targets)
+
+    def result(self, *, is_whole: bool) -> tuple[TargetShare, ...]:
+        """Return the share of each target that has anything. Unless the count `is_whole`, no target has the rest."""
+        return tuple(
+            TargetShare(
+                target,
+                files=sum(count for targets, count in self._files.items() if target in targets),
+                has_rest=is_whole and all(target in targets for targets in self._rest),
+                has_last_copies=target in self._with_last_copies,
+            )
+            for target in sorted(set[str]().union(*self._files, *self._rest))
+        )

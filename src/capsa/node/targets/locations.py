@@ -1,0 +1,247 @@
+"""Keep the record of what each target has, and read it for the grades of claims (`capsa.core.copies.locations`).
+
+Three things change the record. A look at a target's states replaces the list of its parts. A read that misses a block
+strikes that block at once. An update checks the struck blocks again, and adds what it has copied.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+
+from capsa.core.batches import batched
+from capsa.core.catalog.heads import Head
+from capsa.core.claims import ClaimPart, is_page_claim
+from capsa.core.control.targets import Condition, DeviceMark
+from capsa.core.copies.grades import Grade
+from capsa.core.copies.holder_status import bits_of, indexes_of
+from capsa.core.copies.locations import ClaimSpan, TargetRule, find_counting_targets
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.messages import LIST_MAX
+from capsa.core.targets.layout import parse_state_name
+from capsa.errors import DiskError, NoSpaceError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.census import Census
+from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.recovery import live_blocks
+from capsa.node.targets.registry import Listing, TargetRecord, TargetRegistry
+from capsa.node.targets.site import Site
+from capsa.stores.targets.states import AuthenticState, StateListing
+
+
+class TargetLocations(Component):
+    """The rows of `capsa.node.state.target_parts`, and the fields of each `TargetRecord` that belong to them."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, census: Census, registry: TargetRegistry) -> None:
+        super().__init__(context)
+        self._segments = self._storage.segments
+        self._rows = self._state.target_parts
+        self._members = peers.members
+        self._census = census
+        self._registry = registry
+        self._changing = asyncio.Lock()
+
+    # --- reading the record
+
+    def rule(self) -> TargetRule:
+        """Return which targets may count now, and for how much."""
+        sole_target, records = self._storage.tier.sole_target, self._registry.records.values()
+        usable = [one for one in records if not one.is_catalog_damaged and sole_target in ("", one.id)]
+        return TargetRule(
+            tuple(one.id for one in usable),
+            frozenset(one.id for one in usable if not one.shares_disk),
+            replace_members=bool(records) and not self._members.others(),
+        )
+
+    def version(self) -> object:
+        """Return a value that changes whenever the record or the rule does. It is false while there is no target."""
+        rule = self.rule()
+        return [
+            (one.id, one.listing, one.revision, one.id in rule.usable, one.shares_disk)
+            for one in self._registry.records.values()
+        ]
+
+    async def find_targets(self, claims: Sequence[bytes]) -> dict[bytes, tuple[str, ...]]:
+        """Return the ids of the targets that count for each claim, of those claims that the node counts or watches."""
+        if not (rule := self.rule()).usable:
+            return {}
+        spans = await self._on_disk(self._rows.spans, claims)
+        counted = {span.claim for span in spans}
+        spans += await self._census.spans([claim for claim in claims if claim not in counted])
+        return find_counting_targets(spans, await self._on_disk(self._rows.of_parts, {one.part for one in spans}), rule)
+
+    async def find_lacking(self) -> dict[str, set[int | bytes]]:
+        """Return, for each usable target, the parts with a claim for which it does not count.
+
+        A part whose copies are counted here is given by its number, and a watched one by its digest. Watched parts
+        with lost blocks are left out, since no target can get these.
+        """
+        if not (usable := self.rule().usable):
+            return {}
+        lost = {fault.part for fault in self._census.faults() if fault.grade >= Grade.UNKNOWN}
+        watched = {part: bits for part, bits in self._census.claimed_blocks().items() if part not in lost}
+        gaps, lacking = await self._on_disk(self._rows.of_parts, watched), dict[str, set[int | bytes]]()
+        for target in usable:
+            lacking[target] = {*await self._on_disk(self._rows.lacking, target)}
+            lacking[target].update(part for part, bits in watched.items() if gaps.get(part, {}).get(target, -1) & bits)
+        return lacking
+
+    async def parts_with_gaps(self, target: str) -> set[bytes]:
+        """Return the digests of the listed parts that have a block which does not count on a target."""
+        return {part for part, gaps in (await self._on_disk(self._rows.of_target, target)).items() if gaps}
+
+    # --- following the states
+
+    async def follow_states(self, site: Site, found: StateListing) -> None:
+        """Let the record follow the states that a target has now, if these are others than it had."""
+        record = self._registry.get(site.id)
+        listing = self._summarize(found.newest, _find_fault(record, found))
+        if listing == record.listing:
+            return
+        async with self._changing:
+            whole, with_gaps = _listed_parts(found.newest)
+            before = await self._on_disk(self._rows.of_target, site.id)
+            # Only an update finds out which blocks a part with gaps lacks, so such a part needs the gaps of one.
+            after = {part: before.get(part, 0) for part in whole}
+            after |= {part: before[part] for part in with_gaps - whole if before.get(part)}
+            await self._replace(site.id, before, after, listing=listing)
+
+    async def note_emptied(self, target: str) -> None:
+        """Note that the place of a target answers, and does not have the target."""
+        emptied = Listing(fault=Condition.EMPTIED)
+        if target in self._registry.records and self._registry.get(target).listing != emptied:
+            with suppress(DiskError, NoSpaceError):
+                async with self._changing:
+                    before = await self._on_disk(self._rows.of_target, target)
+                    await self._replace(target, before, {}, listing=emptied)
+
+    async def forget(self, target: str) -> None:
+        """Delete the rows of a target that this computer does not use from now on."""
+        async with self._changing:
+            await self._on_disk(self._rows.change, target, {}, await self._on_disk(self._rows.of_target, target))
+
+    def _summarize(self, states: Sequence[AuthenticState], fault: Condition | None = None) -> Listing:
+        newest = dict[bytes, int]()
+        for head in (Head.parse(signed, self._config.network) for one in states for signed in one.state.heads):
+            newest[head.device] = max(head.sequence, newest.get(head.device, 0))
+        return Listing(
+            tuple(sorted(str(one.name) for one in states)),
+            tuple(DeviceMark(device, sequence) for device, sequence in sorted(newest.items())),
+            max((one.name.time for one in states), default=0),
+            fault,
+        )
+
+    async def _replace(
+        self, target: str, before: Mapping[bytes, int], after: Mapping[bytes, int], **fields: object
+    ) -> None:
+        """Replace a target's rows, and change these fields of its record in the same transaction."""
+        changed = {part: gaps for part, gaps in after.items() if before.get(part) != gaps}
+        if (unlisted := before.keys() - after.keys()) or changed:
+            rows = partial(self._rows.change, target, changed, unlisted)
+            await self._registry.change_with(rows, target, revision=self._registry.get(target).revision + 1, **fields)
+        else:
+            await self._registry.change(target, **fields)
+
+    # --- damage
+
+    async def strike(self, target: str, blocks: Sequence[BlockId]) -> None:
+        """Note that a target has answered, and does not have these blocks intact."""
+        if target not in self._registry.records:
+            return
+        with suppress(DiskError, NoSpaceError):  # the reader's own error says more, and the next read strikes again
+            for some in batched(blocks, LIST_MAX):
+                async with self._changing:
+                    await self._strike(target, some)
+
+    async def _strike(self, target: str, blocks: Sequence[BlockId]) -> None:
+        if not (claims := {claim for _, claim in await self._segments.covering(blocks, self._config.owner)}):
+            return
+        struck, hit, lost = dict[bytes, int](), set[ClaimId](), set(blocks)
+        for digest, gaps in (await self._on_disk(self._rows.of_parts, await self._parts_with(blocks))).items():
+            if target in gaps and (part := await self._storage.readable_part(digest)):
+                needed = (
+                    at for at, (block, _, item) in enumerate(part.blocks) if block in lost and item.claim in claims
+                )
+                if new := bits_of(needed) & ~gaps[target]:
+                    struck[digest] = gaps[target] | new
+                    hit.update(part.blocks[index][2].claim for index in indexes_of(new))
+        was_relied_on = await self._storage.tier.stop_relying(target, blocks)
+        if struck or was_relied_on:
+            record = self._registry.get(target)
+            await self._registry.change_with(
+                partial(self._rows.change, target, struck),
+                target,
+                revision=record.revision + 1,
+                is_damaged=True,
+                is_catalog_damaged=record.is_catalog_damaged or any(map(is_page_claim, hit)),
+            )
+            await self._census.strike(sorted(claims), {})
+
+    async def _parts_with(self, blocks: Sequence[BlockId]) -> list[bytes]:
+        """Return digests of the owner's parts, among which are all that keep any of these blocks."""
+        some_part = (await self._storage.store.parts(self._config.owner))[:1]
+        return [*some_part, *await self._segments.parts_sharing(some_part[0], blocks)] if some_part else []
+
+    # --- updates
+
+    async def recheck(self, site: Site) -> None:
+        """Read the blocks that do not count on a target, although an index of it lists them.
+
+        The read makes that index agree with the record, so that the update replaces a damaged block, and only then
+        counts it. A block that turns out to be intact takes the place of its lost local copy again.
+        """
+        lost_here = set(await self._storage.tier.known_damaged())
+        for digest, gaps in (await self._on_disk(self._rows.of_target, site.id)).items():
+            if gaps and (part := await self._storage.readable_part(digest)):
+                doubted = list(dict.fromkeys(part.ids[index] for index in indexes_of(gaps)))
+                intact = await site.find_intact(doubted)
+                await self._storage.tier.places.add(site.id, {one: part.sizes[one] for one in intact & lost_here})
+
+    async def note_update(self, site: Site, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]) -> None:
+        """Record the newest `states` of a target after an update.
+
+        The `unrecorded` claims are of puts that had not ended, so the catalog in these states does not name them.
+        """
+        async with self._changing:
+            whole, with_gaps = _listed_parts(states)
+            before, after = await self._on_disk(self._rows.of_target, site.id), defaultdict[bytes, int](int)
+            for digest in sorted(whole | with_gaps):
+                if digest in whole and not before.get(digest):
+                    after[digest] = 0
+                elif part := await self._storage.readable_part(digest):
+                    after[digest] = await self._find_gaps(site, part)
+            for span in unrecorded:
+                if span.part in after:
+                    after[span.part] |= span.bits
+            listing = self._summarize(states)
+            await self._replace(site.id, before, after, listing=listing, is_damaged=False, is_catalog_damaged=False)
+
+    async def _find_gaps(self, site: Site, part: ClaimPart) -> int:
+        """Return the needed blocks of a part that no store on a target has, as bits by their index."""
+        missing = set(await site.find_missing(list(await live_blocks(self._segments, part, self._clock.now()))))
+        return bits_of(index for index, block in enumerate(part.ids) if block in missing)
+
+
+def _listed_parts(states: Sequence[AuthenticState]) -> tuple[set[bytes], set[bytes]]:
+    """Return the digests of the parts that any of these states lists without gaps, and of those listed with gaps."""
+    whole, with_gaps = set[bytes](), set[bytes]()
+    for _, state in states:
+        whole.update(set(state.parts) - state.with_gaps)
+        with_gaps.update(state.with_gaps)
+    return whole, with_gaps
+
+
+def _find_fault(record: TargetRecord, found: StateListing) -> Condition | None:
+    """Return what has happened to a target if it lacks the last state that this computer wrote or recovered from."""
+    if not record.state and record.listing and record.listing.fault:
+        return record.listing.fault  # the listing that had the expected states is gone
+    expected = [record.state] if record.state else record.listing.states if record.listing else ()
+    newest = {one.name.prefix: one.name.number for one in found.newest}
+    if all(newest.get(name.prefix, 0) >= name.number for name in map(parse_state_name, expected) if name):
+        return None
+    prefixes = {name.prefix for name in map(parse_state_name, expected) if name}
+    has_states = not prefixes.isdisjoint({*found.authentic, *found.doubtful})
+    return Condition.DAMAGED if has_states else Condition.EMPTIED
