@@ -15,7 +15,7 @@ PUBLIC = {
     "capsa.api": """
         BucketUsage CopyPolicy Router
         Absence Album AsyncClient AsyncStoredFile Balance Change Client Compaction CopiedFile Copies Departure DiskUsage
-        Event EmptiedBin LastCopies
+        Event EmptiedBin EmptiedTargetBin LastCopies
         EvictedOwner FailedFile FetchedFile Figures File FileDetails FileThen FindArguments Flow FoundFile Health
         Holder Holders Invitation JoinedCopies KeepRules KeptFolder KeysState Kit Listing Loss Member MemberDevice
         NamedNode NewFile NewHome NodeFigures NodeOffline OffloadedFile OwnerBalance Peer PeerCounts PutArguments

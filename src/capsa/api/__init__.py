@@ -38,6 +38,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
     from capsa.api.backup.order import BackupSummary
+    from capsa.api.backup.target_bins import EmptiedTargetBin
     from capsa.api.blocking_client import Client
     from capsa.api.copies.compaction import Compaction
     from capsa.api.copies.departure import Departure
@@ -134,6 +135,7 @@ __all__ = [
     "DiskUsage",
     "Drill",
     "EmptiedBin",
+    "EmptiedTargetBin",
     "Event",
     "EvictedOwner",
     "FailedFile",

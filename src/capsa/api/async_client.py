@@ -12,6 +12,7 @@ from typing import BinaryIO, Self, Unpack
 
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
@@ -490,6 +491,15 @@ class AsyncClient(OpenHome):
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
         """Delete all in this computer's bin, of all owners; with `preview`, only return what would be lost."""
         return await empty_bin(await self._unlocked_if_possible(), preview=preview)
+
+    async def empty_target_trash(
+        self, name: str, *, preview: bool = False, progress: Progress = ignore_progress
+    ) -> EmptiedTargetBin:
+        """Delete this computer's removed data from a target now; with `preview`, only return what would be lost.
+
+        Raises `RefusedError` while deleting is not safe, for example during an unacknowledged mass change.
+        """
+        return await empty_target_bin(await self._unlocked(), name, preview=preview, progress=progress)
 
     async def _unlocked_if_possible(self) -> HomeConnection:
         with suppress(LockedError):

@@ -153,6 +153,7 @@ class Client:
     remove = _waits_for(AsyncClient.remove)
     trash = _each_of(AsyncClient.trash, together=_TOGETHER)
     empty_trash = _waits_for(AsyncClient.empty_trash)
+    empty_target_trash = _waits_for(AsyncClient.empty_target_trash)
     restore = _waits_for(AsyncClient.restore)
     restore_removed = _each_of(AsyncClient.restore_removed)
     restore_at = _each_of(AsyncClient.restore_at)

@@ -84,7 +84,7 @@ async def sync_targets(
             await store_targets(connection)  # first, or the targets would lack this change
     if connection.opened is not None and await ask_targets(connection):
         await _copy_removals(connection)
-        may_delete = partial(_is_calm, connection)
+        may_delete = partial(is_calm, connection)
     done = await update_targets(
         connection, names, check=check, may_delete=may_delete, drop_removed=drop_removed, progress=progress
     )
@@ -149,7 +149,7 @@ async def relying_only_on(connection: HomeConnection, target: str) -> AsyncItera
         await count_needed(connection)
 
 
-async def _is_calm(connection: HomeConnection) -> bool:
+async def is_calm(connection: HomeConnection) -> bool:
     """Whether the whole catalog can be read, and the owner has acknowledged every mass change."""
     try:
         contents = await connection.contents()

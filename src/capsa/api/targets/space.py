@@ -12,6 +12,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence, Set
+from contextlib import suppress
+
+from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
@@ -20,10 +23,12 @@ from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
 from capsa.core.claims import make_release
 from capsa.core.control.commands import Done
-from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget
+from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
+from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget, Task
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import UnreachableError
+from capsa.errors import UnknownKindError, UnreachableError
+from capsa.platform.shell import quote
 
 
 async def offer_releases(connection: HomeConnection, target: str, *, drop_removed: bool) -> None:
@@ -31,46 +36,86 @@ async def offer_releases(connection: HomeConnection, target: str, *, drop_remove
 
     With `drop_removed`, these include the current files of the target's state whose paths no longer exist.
     """
-    link, owner = connection.link, connection.owner()
+    owner, sorted_claims = connection.owner(), await _sort_held_back(connection, target)
+    claims = sorted_claims.unneeded | (sorted_claims.of_removed_files if drop_removed else set())
+    for some in batched(sorted(claims), LIST_MAX):
+        note = make_release(owner.keys.signing, owner.network, some)
+        await connection.link.ask(ReleaseOnTarget(target, note.signed), Done)
+
+
+async def find_last_backups(connection: HomeConnection, target: str) -> list[str]:
+    """Return the paths of the files that a full target gives up only with `drop_removed`, in order."""
+    return sorted((await _sort_held_back(connection, target)).removed_paths)
+
+
+async def choose_collection(connection: HomeConnection, target: str, *, drop_removed: bool) -> Task:
+    """Return the task that frees space on a full target. A node of capsa 0.4.0 can only wait for the bin's period."""
+    if drop_removed:
+        with suppress(UnknownKindError):
+            await connection.link.ask(DescribeTargetBin(target), TargetBin)
+            return Task.DROP_UNLISTED
+    return Task.COLLECT
+
+
+def advise_emptying(name: str) -> str:
+    """Return how a full target is freed at once. Give this advice only while deleting from targets is allowed."""
+    return f"To free it now, run: capsa bin empty --target {quote(name)}"
+
+
+class _SortedClaims(Struct):
+    """The releases that a full target may get. The claims that it must keep in any case are left out."""
+
+    unneeded: set[ClaimId] = set()
+    """The claims of forgotten snapshots, of removed earlier versions, and those that no state needs."""
+    of_removed_files: set[ClaimId] = set()
+    """The claims on the content of files that are current in the target's state, and whose paths no longer exist."""
+    removed_paths: set[str] = set()
+    """The paths of those files."""
+
+
+async def _sort_held_back(connection: HomeConnection, target: str) -> _SortedClaims:
     released, catalogs, after = set[ClaimId](), set[tuple[bytes, ...]](), b""
     while True:
-        held = await link.ask(ListHeldBack(target, after), HeldBack)
+        held = await connection.link.ask(ListHeldBack(target, after), HeldBack)
         released.update(map(ClaimId, held.claims))
         catalogs.update(held.catalogs)
         if not (after := held.last):
-            break
-    if released:
-        released -= await _find_kept(connection, sorted(catalogs), released, drop_removed=drop_removed)
-    for claims in batched(sorted(released), LIST_MAX):
-        note = make_release(owner.keys.signing, owner.network, claims)
-        await link.ask(ReleaseOnTarget(target, note.signed), Done)
+            return await _sort(connection, sorted(catalogs), released) if released else _SortedClaims()
 
 
-async def _find_kept(
-    connection: HomeConnection, catalogs: Collection[Sequence[bytes]], released: Set[ClaimId], *, drop_removed: bool
-) -> set[ClaimId]:
-    """Return those of the `released` claims that the target must keep for the states with these `catalogs`."""
+async def _sort(
+    connection: HomeConnection, catalogs: Collection[Sequence[bytes]], released: Set[ClaimId]
+) -> _SortedClaims:
+    """Sort `released` claims by what the states with these `catalogs` need them for.
+
+    All claims on the same content share their fate. Releasing only some of them would free nothing, and a recovery
+    would find a snapshot with released claims although all its files are there.
+    """
     now, kept = await connection.contents(), set[ClaimId]()
     by_content = defaultdict[bytes, list[ClaimId]](list)
+    still_needed, removed = set[bytes](), defaultdict[bytes, list[str]](list)
     for heads in catalogs:
         then = _walk(connection, CurrentContents(connection.link, connection.owner(), heads))
         async for needs in abatched((need async for need in then if need.claim in released), LIST_MAX):
             views = await now.look_up_all(need.version.key for need in needs if need.version and need.is_current)
             for need in needs:
-                version = need.version
-                if (
-                    version is None
-                    or version.is_folder_metadata
-                    or (need.is_current and (views[version.key].versions or not drop_removed))
-                ):
+                if (version := need.version) is None or version.is_folder_metadata:
                     kept.add(need.claim)
-                else:
-                    by_content[version.digest].append(need.claim)
+                    continue
+                by_content[version.digest].append(need.claim)
+                if need.is_current and views[version.key].versions:
+                    still_needed.add(version.digest)
+                elif need.is_current:
+                    removed[version.digest].append(version.key)
     if by_content:  # a move, a compaction and a repair release a claim, although its content is still needed
         async for need in _walk(connection, now):
-            if need.version:
-                kept.update(by_content.pop(need.version.digest, ()))
-    return kept
+            if need.version and need.version.digest in by_content:
+                still_needed.add(need.version.digest)
+    kept.update(*(by_content[digest] for digest in still_needed))
+    going = removed.keys() - still_needed
+    of_removed_files = {claim for digest in going for claim in by_content[digest]} - kept
+    paths = {path for digest in going for path in removed[digest]}
+    return _SortedClaims(set(released) - kept - of_removed_files, of_removed_files, paths)
 
 
 async def _walk(connection: HomeConnection, contents: CurrentContents) -> AsyncIterator[Need]:

@@ -17,7 +17,7 @@ from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_
 from capsa.api.targets.inheritance import count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
-from capsa.api.targets.space import offer_releases
+from capsa.api.targets.space import advise_emptying, choose_collection, offer_releases
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
     AddTarget,
@@ -201,7 +201,12 @@ async def _update(
                 raise
             with suppress(NotFoundError, IntegrityError, UnreachableError):  # what is in its bin may go all the same
                 await offer_releases(connection, line.id, drop_removed=drop_removed)
-            done = await run_task(connection, Task.COLLECT, line.id, progress=progress)
+            collection = await choose_collection(connection, line.id, drop_removed=drop_removed)
+            try:
+                done = await run_task(connection, collection, line.id, progress=progress)
+            except NoSpaceError as still_full:
+                still_full.hint += f" {advise_emptying(line.name)}"
+                raise
             freed = done.freed
     except CapsaError as error:
         if not is_absence(error):

@@ -11,7 +11,18 @@ from msgspec import Meta
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
-from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status, targets, visits
+from capsa.core.control import (
+    adjustments,
+    catalog,
+    claims,
+    copies,
+    members,
+    packs,
+    status,
+    target_bins,
+    targets,
+    visits,
+)
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
@@ -603,6 +614,7 @@ _REPLIES: Replies = {
     catalog.HearTarget: catalog.HeardElsewhere,
     catalog.FetchFromTarget: Got,
     catalog.EndDrill: Done,
+    target_bins.DescribeTargetBin: target_bins.TargetBin,
     targets.ListTargets: targets.Targets,
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,

@@ -167,6 +167,15 @@ class Task(IntEnum):
     """Forget it, once the blocks that only it has are fetched."""
     ABANDON = 6
     """Forget it, and give up those blocks."""
+    DROP_UNLISTED = 7
+    """As `COLLECT`, and also delete the released data that no state has ever listed, without the bin's period."""
+    EMPTY = 8
+    """As `COLLECT`, but delete all released data without the bin's period."""
+
+    @property
+    def collects(self) -> bool:
+        """Whether the task deletes from the target."""
+        return self in (Task.COLLECT, Task.DROP_UNLISTED, Task.EMPTY)
 
 
 class WorkOnTarget(Message, frozen=True, array_like=True):

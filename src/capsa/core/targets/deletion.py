@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from typing import Final
 
 from capsa.core.catalog.old_heads import thin
@@ -26,12 +26,17 @@ def binning_time(now: float, states: Sequence[StateName]) -> float:
     return max([now, *(state.time for state in states)])
 
 
-def ripe_before(now: float, last_upkeep: float, bin_days: int) -> float:
-    """Return the Unix time before which a block must have come into the bin to be deleted.
+def find_never_listed(
+    on_target: Set[bytes], at_home: Set[bytes], listed: Set[bytes], states: Sequence[StateName]
+) -> set[bytes]:
+    """Return the digests of the claim parts on a target that certainly no state has ever listed.
 
-    The time counts only as far as the upkeep before this one saw it pass, so a clock that jumps once deletes nothing.
+    `listed` has the parts of all `states` that the target still has, which are given with the oldest first. If thinning
+    has deleted a state, that state may have listed further parts. But an update stops listing a part only after the
+    part has left the home's store, so the parts that are still `at_home` are not among those.
     """
-    return min(now, last_upkeep) - bin_days * 86400
+    has_all_states = [state.number for state in states] == list(range(1, len(states) + 1))
+    return {part for part in on_target if part not in listed and (has_all_states or part in at_home)}
 
 
 def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> list[StateName]:

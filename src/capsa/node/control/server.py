@@ -34,6 +34,7 @@ from capsa.node.control.members import MemberHandlers
 from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
+from capsa.node.control.target_bins import TargetBinHandlers
 from capsa.node.control.target_drill import TargetDrillHandlers
 from capsa.node.control.targets import TargetHandlers
 from capsa.node.control.verification import Verifier
@@ -123,6 +124,7 @@ class CommandHandlers(Component):
             **Verifier(context, peers, replication, targets).handlers,
             **VisitHandlers(context, peers).handlers,
             **(self._targets.handlers if self._targets else {}),
+            **(TargetBinHandlers(targets).handlers if targets else {}),
             **(TargetDrillHandlers(context, targets).handlers if targets else {}),
             **peers.publications.handlers,
             **(peers.mapper.handlers if peers.mapper else {}),

@@ -1,55 +1,173 @@
-"""Delete from a target what has been in its bin for the period that is stored on it, and give the space back."""
+"""Delete from a target what has been in its bin for the period that is stored on it, and give the space back.
+
+The owner can have data deleted earlier: all that no claim needs (`Task.EMPTY`), or the part of it that no state has
+ever listed (`Task.DROP_UNLISTED`). In every case, a block goes only if no claim keeps it, neither in the target's store
+nor on this computer.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+import math
+from collections import defaultdict
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence, Set
 from contextlib import suppress
 from typing import Final
+
+from msgspec import Struct
 
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
-from capsa.core.claims import ReleaseNote
-from capsa.core.control.targets import HeldBack
-from capsa.core.ids import BlockId
+from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.control.targets import HeldBack, Task
+from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.store.collection import Allowance
-from capsa.core.targets.deletion import ripe_before
+from capsa.core.schedule import DAY
+from capsa.core.store.collection import Allowance, is_upkeep_due, ripe_before
+from capsa.core.targets.deletion import find_never_listed
 from capsa.core.targets.layout import RESERVE, STATES, UNFINISHED, prefix_of
-from capsa.errors import NoSpaceError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
-from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
+from capsa.node.targets.update import TargetUpdater
+from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.targets.contents import delete_files
 from capsa.stores.targets.reserve import free_reserve
+from capsa.stores.targets.states import States
 from capsa.stores.targets.store import TargetStore
 
-_BINNED_AT_ONCE: Final = 500_000
+_BLOCKS_MAX: Final = 2_000_000
+"""How many blocks one collection handles, which bounds its memory. The next collection handles the others."""
+
+
+class BinContents(Struct):
+    """What `Task.EMPTY` would delete. The fields mean the same as in `TargetBin`, but all claims are here."""
+
+    hindrance: str
+    size: int = 0
+    retained: int = 0
+    claims: list[ClaimId] = []
+    only_there: set[ClaimId] = set()
+
+
+class _Unclaimed(Struct, frozen=True):
+    """The blocks in a target's store that no claim there keeps."""
+
+    binned: dict[BlockId, int]
+    """Those in the bin, each with the Unix time since which it is there."""
+    waiting: set[BlockId]
+    """The others: those that are due for the bin, and those whose claim part has not come."""
 
 
 class TargetCollector(Component):
-    """Deletes only below this computer's prefix, and those of the computers that it replaces."""
+    """Deletes only below this computer's prefix, and those of the computers that it replaces.
+
+    Callers hold the site's `turn`.
+    """
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, registry: TargetRegistry, updater: TargetUpdater
     ) -> None:
         super().__init__(context)
+        self._segments = self._storage.segments
         self._members = peers.members
         self._clocks = peers.clocks
         self._registry = registry
         self._updater = updater
 
+    # --- when deleting is safe
+
     def is_due(self, site: Site, update: Progress) -> bool:
         """Whether a collection should follow an update: not if this computer lacks data, or its catalog may be old."""
-        is_recent = 0 <= self._clock.now() - self._registry.get(site.id).last_collection < UPKEEP_SECONDS
-        return not is_recent and self._is_safe(update)
+        return is_upkeep_due(self._clock.now(), self._registry.get(site.id).last_collection) and self._is_safe(update)
 
     def _is_safe(self, update: Progress) -> bool:
+        return not (update.lacking or update.elsewhere or update.was_ahead or self._may_have_old_catalog())
+
+    def _may_have_old_catalog(self) -> bool:
         has_forks = any(owner == self._config.owner for owner, _ in self._members.open_forks())
-        return not (update.lacking or update.elsewhere or update.was_ahead or has_forks or self._members.behind())
+        return has_forks or bool(self._members.behind())
+
+    async def _find_hindrance(self, site: Site, states: States) -> str:
+        """Return why nothing may be deleted before the bin's period has passed; empty if that is safe.
+
+        This does not rely on an update, because the update of a full target ends before it has looked at all data.
+        """
+        record = self._registry.get(site.id)
+        if states.has_unreadable_newer:
+            return "the target's newest state cannot be read"
+        if states.newest and str(states.newest.name) not in (record.state, *record.taken):
+            return "the target has a backup that this computer has not read yet"
+        if self._may_have_old_catalog() or await self._updater.still_listed():
+            return "this computer's catalog may be out of date"
+        if await self._storage.tier.known_damaged() or await self._storage.store.lost_parts():
+            return "this computer lacks some of its data"
+        return ""
+
+    async def _is_clock_confirmed(self) -> bool:
+        await self._clocks.ask()
+        return self._clocks.allowance(self._clock.now()) is Allowance.ALL
+
+    async def _find_unneeded(self, blocks: Iterable[BlockId]) -> list[BlockId]:
+        """Return the blocks that no claim on this computer keeps. A newer claim may not have reached the target."""
+        unneeded = list[BlockId]()
+        for some in batched(blocks, LIST_MAX):
+            kept = {block for block, _ in await self._segments.covering(some, self._config.owner)}
+            kept.update(await self._segments.retained(some))
+            unneeded += (block for block in some if block not in kept)
+        return unneeded
+
+    # --- what could be deleted
+
+    async def _find_unclaimed(self, store: TargetStore, *, retained: bool) -> _Unclaimed:
+        """Return the blocks that no claim on a target keeps; those that were ever `retained` only on request."""
+        now, binned = self._clock.now(), dict[BlockId, int]()
+        for some in batched(await store.binned(math.inf, retained=retained, limit=_BLOCKS_MAX), LIST_MAX):
+            binned |= await store.binned_since(some)
+        waiting = set(await store.collectable(now, retained=retained, limit=_BLOCKS_MAX))
+        waiting.update(await store.collectable(now + PENDING_SECONDS, retained=False, limit=_BLOCKS_MAX))
+        return _Unclaimed(binned, waiting)
+
+    async def _read_parts(self, store: TargetStore, digests: Iterable[bytes]) -> AsyncIterator[ClaimPart]:
+        """Yield those of some claim parts on a target that can be read."""
+        for digest in digests:
+            with suppress(IntegrityError, NotFoundError):
+                yield self._storage.parse_part(await store.part(digest))
+
+    async def examine_bin(self, site: Site) -> BinContents:
+        """Return what emptying a target's bin would delete, once the target has all releases. Nothing is written."""
+        is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
+        async with self._updater.writing(site) as (store, _, states):
+            found = BinContents(await self._find_hindrance(site, states))
+            sizes, retained = dict[BlockId, int](), set[BlockId]()
+            blocks_of = defaultdict[ClaimId, set[BlockId]](set)
+            async for part in self._read_parts(store, await store.parts(self._config.owner)):
+                released = await self._segments.released(self._config.owner, [item.claim for item in part.items])
+                for block, size, item in part.blocks if released else ():
+                    if item.claim in released:
+                        sizes[block] = size
+                        blocks_of[item.claim].add(block)
+                    if item.retain_until and not (is_clock_confirmed and item.retain_until <= now):
+                        retained.add(block)
+            unclaimed = await self._find_unclaimed(store, retained=False)
+            going = set[BlockId]()
+            for some in batched(await self._find_unneeded({*sizes, *unclaimed.binned, *unclaimed.waiting}), LIST_MAX):
+                going |= set(some).difference(await store.missing(some))
+            for block in going - sizes.keys():  # an unfinished update has left it without a claim part
+                with suppress(IntegrityError, NotFoundError):
+                    _, sizes[block] = await store.sample(block, 0, 1)
+        found.retained = sum(sizes[block] for block in going & retained)
+        going -= retained
+        found.size = sum(sizes.get(block, 0) for block in going)
+        last_copies = {one for some in batched(going, LIST_MAX) for one in await self._segments.missing(some)}
+        found.claims = sorted(claim for claim, blocks in blocks_of.items() if not blocks.isdisjoint(going))
+        found.only_there = {claim for claim in found.claims if not blocks_of[claim].isdisjoint(last_copies)}
+        return found
+
+    # --- a full target
 
     async def held_back(self, site: Site, after: bytes) -> HeldBack:
         """Return the next claims whose releases a target has not got, and the catalogs that may still need them."""
@@ -63,60 +181,119 @@ class TargetCollector(Component):
 
     async def make_room(self, site: Site, releases: Collection[ReleaseNote], progress: Progress) -> None:
         """If that is safe, give up the reserve of a full target until its next update, and write some releases."""
-        if not self._is_safe(progress):
+        states = await self._updater.own_states(site)
+        if not self._is_safe(progress) or states.has_unreadable_newer:  # that state may need the released data
             return
-        await site.drop_unwritten()  # or it would take the reserve's space
-        await free_reserve(site.requests, (await self._updater.own_states(site)).prefix)
+        await self.drop_unwritten(site)  # or it would take the reserve's space
+        await free_reserve(site.requests, states.prefix)
         async with self._updater.writing(site, compare=False) as (store, _, states):
             for note in releases:
                 await store.release(note)
+            await store.settle_pending()
             now = self._clock.now()
-            for some in batched(await store.collectable(now, limit=_BINNED_AT_ONCE), LIST_MAX):
-                # A newer claim, as that of a moved file, may not have reached the target.
-                claimed = {block for block, _ in await self._storage.segments.covering(some, self._config.owner)}
-                if unneeded := [block for block in some if block not in claimed]:
-                    await store.bin(unneeded, await states.binning_time(now))
+            if unneeded := await self._find_unneeded(await store.collectable(now, limit=_BLOCKS_MAX)):
+                await store.bin(unneeded, await states.binning_time(now))
             with suppress(NoSpaceError):  # what is in its bin already may go all the same
                 await store.flush()
 
-    async def collect(self, site: Site, bin_days: int, progress: Progress) -> None:
-        """Collect right after the update that has made this `progress`, if that is safe."""
+    async def drop_unwritten(self, site: Site) -> None:
+        """Do as `Site.drop_unwritten`, but keep what the store knew about its bin.
+
+        That method rebuilds the index, and a rebuilt index errs on the side of keeping: it forgets that a block is in
+        the bin if compaction has moved the block's release, and it finds deleted blocks again in the objects that were
+        not compacted yet. On a target that stays full, the bin's period would start again and again.
+        """
+        before = None
+        with suppress(CapsaError):  # the spool must be dropped in any case
+            async with self._updater.writing(site, compare=False) as (store, _, _):
+                before = await self._find_unclaimed(store, retained=True)
+        await site.drop_unwritten()
+        if before is None or max(len(before.binned), len(before.waiting)) >= _BLOCKS_MAX:
+            return
+        async with self._updater.writing(site, compare=False) as (store, _, _):
+            await store.settle_pending()
+            now, doubted_until = self._clock.now(), (await store.stats()).recovered + PENDING_SECONDS
+            by_time, deleted = defaultdict[int, list[BlockId]](list), list[BlockId]()
+            for block in await self._find_unneeded(await store.collectable(now, limit=_BLOCKS_MAX)):
+                if block in before.binned:
+                    by_time[max(before.binned[block], doubted_until)].append(block)
+                elif block not in before.waiting:
+                    deleted.append(block)
+            for since, blocks in by_time.items():
+                with suppress(RefusedError):  # then their period starts with the next collection
+                    await store.bin(blocks, since)
+            await self._discard(site, store, deleted, now)
+
+    # --- deleting
+
+    async def collect(self, site: Site, bin_days: int, progress: Progress, task: Task) -> None:
+        """Collect right after the update that has made this `progress`, if that is safe.
+
+        The `task` says what is deleted besides the blocks whose period in the bin has passed.
+        """
         if not self._is_safe(progress):
             return
-        now = self._clock.now()
-        ripe = ripe_before(now, self._registry.get(site.id).last_collection, bin_days)
-        await self._clocks.ask()
-        is_clock_confirmed = self._clocks.allowance(now) is Allowance.ALL
+        is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
+        ripe = ripe_before(now, self._registry.get(site.id).last_collection, bin_days * DAY)
         async with self._updater.writing(site) as (store, prefix, states):
             with suppress(NoSpaceError):  # a full target takes no marker, from no process
                 await store.hold()
-            while blocks := await store.binned(ripe, retained=is_clock_confirmed):
-                if not await self._discard(site, store, blocks):
-                    break
+            if task is not Task.COLLECT and await self._find_hindrance(site, states):
+                task = Task.COLLECT
+            binned_before = math.inf if task is Task.EMPTY else ripe
+            expired = await store.binned(binned_before, retained=is_clock_confirmed, limit=_BLOCKS_MAX)
+            await self._discard(site, store, expired, now)
+            if task is not Task.COLLECT:
+                early = await self._find_early(store, states, only_unlisted=task is Task.DROP_UNLISTED)
+                await self._discard(site, store, early, now + PENDING_SECONDS)  # no claim part is on its way for them
             with suppress(NoSpaceError):
                 await self._updater.unlist_spent_parts(site, store, states)
             while freed := await store.compact():
                 progress.freed += freed
             with suppress(NoSpaceError):  # the spool keeps it for the next update
                 await store.flush()
-            for name in await states.outdated(now=now, ripe=ripe):
+            for name in await states.outdated(now=now, ripe=binned_before):
                 await site.requests.delete(str(name))
             await self._delete_unfinished(site, prefix)
             await self._registry.change(site.id, last_collection=int(now), size=await store.size())
         if progress.is_finished:
             await self._delete_unused_prefixes(site, prefix, ripe)
 
-    async def _discard(self, site: Site, store: TargetStore, blocks: Sequence[BlockId]) -> bool:
-        """Delete blocks, except those that a put has just begun to rely on; return whether there were none of these."""
-        places, claimed = self._storage.tier.places, set[BlockId]()
+    async def _find_early(self, store: TargetStore, states: States, *, only_unlisted: bool) -> list[BlockId]:
+        """Return the unclaimed blocks that were never retained, or only those of them that no state has ever listed.
+
+        While the target has lost a claim part, nothing is returned: its blocks seem unclaimed, and may be needed.
+        """
+        there = set(await store.parts(self._config.owner))
+        newest = states.newest and states.newest.state
+        if await store.lost_parts() or (newest and not there.issuperset(set(newest.parts) - set(newest.incomplete))):
+            return []
+        unclaimed = await self._find_unclaimed(store, retained=False)
+        blocks = {*unclaimed.binned, *unclaimed.waiting}
+        if only_unlisted:
+            for digest in there - await self._find_never_listed(there, states):
+                blocks.difference_update(self._storage.parse_part(await store.part(digest)).ids)
+        return await self._find_unneeded(sorted(blocks))
+
+    async def _find_never_listed(self, there: Set[bytes], states: States) -> set[bytes]:
+        names, listed = [], set[bytes]()
+        async for name, state in states.oldest_first():
+            names.append(name)
+            listed.update(state.parts)
+        return find_never_listed(there, set(await self._storage.store.parts(self._config.owner)), listed, names)
+
+    async def _discard(self, site: Site, store: TargetStore, blocks: Sequence[BlockId], as_of: float) -> None:
+        """Delete blocks that nothing on the target keeps `as_of` a Unix time, except those that this computer claims.
+
+        A put may have just begun to rely on the target for a block that has no local copy.
+        """
+        places = self._storage.tier.places
         for some in batched(blocks, LIST_MAX):
             relied_on = [block for block, targets in (await places.find(some)).items() if site.id in targets]
             await places.remove(site.id, relied_on)  # first: from now on, a put stores them again
-            again = {block for block, _ in await self._storage.segments.covering(some, self._config.owner)}
+            again = {block for block, _ in await self._segments.covering(some, self._config.owner)}
             await places.add(site.id, {one: len(await store.get(one)) for one in again.intersection(relied_on)})
-            await store.discard([block for block in some if block not in again], self._clock.now())
-            claimed |= again
-        return not claimed
+            await store.discard([block for block in some if block not in again], as_of)
 
     async def _delete_unfinished(self, site: Site, prefix: str) -> None:
         """Delete the files that were being written when the disk was pulled."""

@@ -79,7 +79,7 @@ class TargetKeeper(Component, TaskOwner):
         self._recovered = RecoveredComputers(context, peers)
         self.locations = locations = TargetLocations(context, peers, replication.census, registry)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
-        self._collector = TargetCollector(context, peers, registry, self._updater)
+        self.collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
         self._seeder = Seeder(context, peers, replication, maintenance)
         self._sites: dict[str, Site] = {}
@@ -227,7 +227,7 @@ class TargetKeeper(Component, TaskOwner):
                     await self._recover(site, progress)
                 else:
                     await self._update(site, task, progress)
-            await self._measure(even_if_unchanged=task is Task.COLLECT)
+            await self._measure(even_if_unchanged=task.collects)
         except CapsaError as error:
             raise _naming(error, name) from None
 
@@ -253,7 +253,7 @@ class TargetKeeper(Component, TaskOwner):
 
     async def _update(self, site: Site, task: Task, progress: Progress) -> None:
         name, offered = self.registry.get(site.id).name, list[ReleaseNote]()
-        if task is Task.COLLECT:
+        if task.collects:
             offered, site.offered = list(site.offered.values()), {}
         try:
             descriptor = await self._locate_for_writing(site, progress)
@@ -263,17 +263,17 @@ class TargetKeeper(Component, TaskOwner):
             try:
                 await self._updater.update(site, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK)
             except NoSpaceError:
-                if task is not Task.COLLECT or progress.was_ahead:
+                if not task.collects or progress.was_ahead:
                     raise
-                await self._collector.make_room(site, offered, progress)
-                await self._collector.collect(site, descriptor.bin_days, progress)
+                await self.collector.make_room(site, offered, progress)
+                await self.collector.collect(site, descriptor.bin_days, progress, task)
                 site.reopen()
                 await self._updater.update(site, progress, upkeep=True)
             await self._eviction.rely_on_targets()
             await self._eviction.catch_up(site)
             await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
-            if task is Task.COLLECT:
-                await self._collector.collect(site, descriptor.bin_days, progress)
+            if task.collects:
+                await self.collector.collect(site, descriptor.bin_days, progress, task)
         except AbsentError:
             site.is_present = False
             raise
@@ -281,12 +281,12 @@ class TargetKeeper(Component, TaskOwner):
             await self._note_failure(site.id, _naming(error, name).message)
             if isinstance(error, NoSpaceError):
                 with suppress(CapsaError):
-                    await site.drop_unwritten()
+                    await self.collector.drop_unwritten(site)
             raise
         finally:
             site.rests_until = loop_time() + _REST_SECONDS
         site.has_read_error = False
-        progress.is_collection_due = self._collector.is_due(site, progress)
+        progress.is_collection_due = self.collector.is_due(site, progress)
         if progress.lacks_claims:  # a failure would tell the status that the files are not on it, but they may be
             await self._note_failure(site.id, "")
         elif progress.lacking:
@@ -320,7 +320,7 @@ class TargetKeeper(Component, TaskOwner):
         """As `TargetCollector.held_back`."""
         site = self.site(target)
         async with site.turn:
-            return await self._collector.held_back(site, after)
+            return await self.collector.held_back(site, after)
 
     async def complete_heads(self, before: int) -> list[Head]:
         """Return the heads of the last complete states before a Unix time that incomplete states have followed.

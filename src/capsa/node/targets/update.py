@@ -6,6 +6,7 @@ A release reaches the target only once it has all that replaces the released dat
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -196,7 +197,10 @@ class TargetUpdater(Component):
             is_known = newest is not None and (str(name), newest.digest) == (record.state, record.state_digest)
             if newest and not is_known:  # it may be newer than this computer, as after a disk image was put back
                 await self._recovery.take_in(site, store, states, Progress())
-                progress.was_ahead = True
+                # A full target gets no new state, so without this note it would seem to be ahead for ever.
+                if str(name) not in record.taken:
+                    await self._registry.change(site.id, taken=(*record.taken, str(name)))
+                    progress.was_ahead = True
             await self._take_in_others(site, prefix)
             await self._follow_carried(site, found, prefix)
             # Before the parts are listed: this update may miss a claim that is signed again later.
@@ -476,9 +480,12 @@ class TargetUpdater(Component):
                 if block not in found and (data := await self._fetch(block)) is not None:
                     found[block] = data
             lacking.extend(block for block in batch if block not in found)
-            if found:
-                await store.put(blocks[batch[0]], list(found.items()))
-                progress.copied += sum(map(len, found.values()))
+            # Under another claim than its own, a block would stay out of the bin for a week, although it is released.
+            by_claim = defaultdict[ClaimId, list[tuple[BlockId, Buffer]]](list)
+            for block, content in found.items():
+                by_claim[blocks[block]].append((block, content))
+            await in_parallel(lambda claim: store.put(claim, by_claim[claim]), by_claim.keys(), LIST_MAX)
+            progress.copied += sum(map(len, found.values()))
 
         batches = batched(
             blocks, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda one: sizes.get(one, PAYLOAD_SIZE_MAX)
@@ -552,6 +559,7 @@ class TargetUpdater(Component):
         """Pass on releases, and move what nothing keeps any more into the target's bin."""
         for signed in releases:
             await store.release(ReleaseNote.parse(signed, self._config.network))
+        await store.settle_pending()  # or blocks that were repaired in the last week would not enter the bin
         now = self._clock.now()
         while blocks := await store.collectable(now):
             await store.bin(blocks, await states.binning_time(now))

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
@@ -63,7 +64,11 @@ EXPLANATION: Final = (
     "'bin empty' permanently deletes the contents of the bin on this computer, including other members' removed files "
     "and the remains of interrupted uploads. It lists the removed files that no other computer has, and at a terminal "
     "it asks for confirmation unless you give --yes. Other computers keep their copies, so you may still be able to "
-    "restore from them. Stored and retained files are not touched."
+    "restore from them. Stored and retained files are not touched.\n\n"
+    "'bin empty --target' frees space on a target now, without waiting for the period of its bin. It permanently "
+    "deletes this computer's removed files, earlier versions and forgotten snapshots from the target, and updates the "
+    "target. It says what would be lost, and needs a yes at a terminal or --yes. It deletes nothing during a mass "
+    "change that you have not acknowledged, or while this computer lacks some of its data."
 )
 EXAMPLES: Final = (
     ("capsa bin list", "list removed files, and until when each can be restored"),
@@ -76,6 +81,7 @@ EXAMPLES: Final = (
         "restore one folder, and move the files that were added since to the bin",
     ),
     ("capsa bin empty", "permanently delete the bin's contents on this computer"),
+    ("capsa bin empty --target USB-1", "permanently delete removed data from a full backup disk"),
 )
 
 
@@ -84,7 +90,7 @@ def add_options(parser: ArgumentParser) -> None:
     for name, summary, arguments in (
         ("list", "list removed files, and until when they can be restored", _add_list),
         ("restore", "restore removed files", _add_restore),
-        ("empty", "permanently delete the bin's contents on this computer", _add_empty),
+        ("empty", "permanently delete the bin's contents on this computer or on a target", _add_empty),
     ):
         action = actions.add_parser(
             name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", allow_abbrev=False
@@ -114,7 +120,9 @@ def _add_restore(parser: ArgumentParser) -> None:
 
 
 def _add_empty(parser: ArgumentParser) -> None:
+    parser.add_argument("--target", metavar="NAME", help="empty the bin of this target instead of this computer's bin")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
@@ -126,6 +134,8 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
             return await _restore(options, screen)
         case "list":
             await _list(options, screen)
+        case _ if options.target is not None:
+            return await _empty_target(options, screen)
         case _:
             await _empty(options, screen)
     return None
@@ -297,8 +307,65 @@ def _keys_to_restore(options: Namespace) -> list[Spellings]:
     return [Selection.spellings(typed[0])]
 
 
+async def _empty_target(options: Namespace, screen: Screen) -> Exit | None:
+    async with at_home(options, keys=True, members=True) as connection:
+        if not options.yes:
+            planned = await empty_target_bin(connection, options.target, preview=True)
+            losses, name = paragraphs(_target_losses(planned)), safe_line(planned.name)
+            if not somebody_is_there():
+                screen.note(losses)
+            refusal = RefusedError(f"The bin of {name} was not emptied.", "Answer y at a terminal, or give --yes.")
+            question = f"{losses}\nIt cannot be undone. Empty the bin of {name}?"
+            await confirm(question, connection.workers, unasked=refusal, declined=refusal)
+        with Progress(screen, "target") as progress:
+            emptied = await empty_target_bin(connection, options.target, progress=progress)
+    screen.document(asdict(emptied))
+    name = safe_line(emptied.name)
+    if options.yes and (sentences := _name_target_files(emptied, "can no longer")):
+        screen.note(paragraphs(sentences))
+    screen.say(f"Deleted {show_size(emptied.bytes)} from {name}." if emptied.bytes else f"The bin of {name} was empty.")
+    if emptied.retained:
+        screen.note(
+            f"{show_size(emptied.retained)} of retained files stay until other members' clocks confirm that the "
+            "retention has ended."
+        )
+    if emptied.full:
+        screen.note(f"{name} is still full, and was not updated. Give it more space, or forget more snapshots.")
+    return Exit.FAILED if emptied.full else None
+
+
+def _target_losses(planned: EmptiedTargetBin) -> list[str]:
+    name = safe_line(planned.name)
+    return [
+        f"This permanently deletes up to {show_size(planned.bytes)} from {name}: this computer's removed files, "
+        "earlier versions and forgotten snapshots. 'capsa bin restore' cannot get them back from there.",
+        *_name_target_files(planned, "could no longer"),
+    ]
+
+
+def _name_target_files(emptied: EmptiedTargetBin, no_longer: str) -> list[str]:
+    """Return the sentences that name the files which a target loses."""
+    name, sentences = safe_line(emptied.name), []
+    if emptied.files:
+        files, among = count_of(emptied.files, "removed file"), _name_some(emptied.names, emptied.files)
+        sentences.append(f"{files} {no_longer} be restored from {name}: {among}.")
+    if emptied.only_there:
+        sentences.append(f"This computer's bin lacks {emptied.only_there:,} of them.")
+    if emptied.dropped:
+        sentences.append(
+            f"That includes {count_of(emptied.dropped, 'file')} of the last backup on {name} that you have since "
+            f"removed, or renamed and changed: {_name_some(emptied.dropped_names, emptied.dropped)}. "
+            f"A renamed file has no copy on {name} until an update has finished."
+        )
+    return sentences
+
+
+def _name_some(paths: Sequence[str], count: int) -> str:
+    return join([*map(safe_line, paths), *["others"] * (count > len(paths))])
+
+
 async def _empty(options: Namespace, screen: Screen) -> None:
-    async with at_home(options, members=True) as connection:
+    async with at_home(options, keys=bool(options.passphrase_file), members=True) as connection:
         targets = [line.name for line in await ask_targets(connection) if line.updated]
         if ask := not options.yes and somebody_is_there():
             question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])

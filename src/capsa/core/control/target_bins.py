@@ -1,0 +1,40 @@
+"""Messages to the home's node about what emptying the bin of a target would delete."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from capsa.core.messages import Claims16, Count, Indexes, Message, Text
+
+
+class DescribeTargetBin(Message, frozen=True, array_like=True):
+    """Ask what `Task.EMPTY` would delete from a target. This writes nothing there. The reply is `TargetBin`.
+
+    A node that knows this message also knows `Task.EMPTY` and `Task.DROP_UNLISTED`.
+    """
+
+    code = 320
+    id: Text
+    """The target's id."""
+    after: Annotated[bytes, Meta(max_length=16)] = b""
+    """The `last` of the previous reply, to get the next claims."""
+
+
+class TargetBin(Message, frozen=True, array_like=True):
+    """This computer's data on a target that no claim needs any more, whether or not the target knows that yet."""
+
+    code = 321
+    hindrance: Text
+    """Why the bin may not be emptied now; empty if it may."""
+    size: Count
+    """The bytes that would be deleted."""
+    retained: Count
+    """The bytes that would stay, because no other member's clock confirms that their retention has ended."""
+    claims: Claims16
+    """The next released claims that would lose blocks, in ascending order."""
+    only_there: Indexes
+    """The indexes of those `claims` that would lose a block which this computer does not have."""
+    last: Annotated[bytes, Meta(max_length=16)]
+    """The claim to go on after; empty at the end."""
