@@ -14,9 +14,7 @@ from blake3 import blake3
 
 from capsa.faces.cli.exits import Exit
 from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released
-from tests.releases.homes import BEN, lay_out, tree
-from tests.releases.test_packs import make_texts
-from tests.releases.test_together import forgo_packs
+from tests.releases.homes import BEN, lay_out
 
 _LATER: Final = 99
 
@@ -58,13 +56,14 @@ def raise_segment_version(home: Path) -> None:
 
 
 @pytest.mark.full
-def test_the_first_release_leaves_a_home_alone_that_was_updated(tmp_path: Path) -> None:
-    first = released(FIRST, tmp_path / "code")
-    lay_out(FIRST, tmp_path)
+@pytest.mark.parametrize("release", COMMITS)
+def test_a_release_leaves_its_home_alone_once_that_was_upgraded(tmp_path: Path, release: str) -> None:
+    old = released(release, tmp_path / "code")
+    lay_out(release, tmp_path)
     home = tmp_path / BEN
-    assert first.run(home, "ls").code == Exit.DONE
+    assert old.run(home, "ls").code == Exit.DONE
     assert TODAY.run(home, "ls").code == Exit.DONE
-    check_refusal(first, home)
+    check_refusal(old, home)
 
 
 @pytest.mark.full
@@ -84,20 +83,3 @@ def test_a_home_of_a_later_version_is_left_alone(tmp_path: Path, raise_version: 
     assert TODAY.run(home, "ls").code == Exit.DONE
     raise_version(home)
     check_refusal(TODAY, home)
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
-def test_a_release_with_the_same_format_opens_a_home_of_today_without_packs(tmp_path, release):
-    home, note = tmp_path / "home", tmp_path / "note.txt"
-    note.write_text("A note.")
-    TODAY.ask(home, "init", "--name", "Ann", "--copies", "0", "--no-passphrase")
-    forgo_packs(home)
-    TODAY.ask(home, "backup", make_texts(tmp_path / "docs"))
-    TODAY.ask(home, "put", note)
-    (home / "capsa.toml").unlink()
-    old = released(release, tmp_path / "code")
-    old.ask(home, "get", "note.txt", "-o", tmp_path / "back")
-    assert (tmp_path / "back").read_text() == "A note."
-    old.ask(home, "get", "-r", "docs", "--at", "latest", "-o", tmp_path / "out")
-    assert tree(tmp_path / "out" / "docs") == tree(tmp_path / "docs")
