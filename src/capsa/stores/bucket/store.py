@@ -21,6 +21,7 @@ from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.bucket.writers import WRITERS
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
+from capsa.core.store.segments import NO_CLAIM
 from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, RefusedError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group, in_parallel, loop_time
 from capsa.stores.base import Scrubbed, first_of
@@ -389,7 +390,8 @@ class BucketStore(SegmentStore):
     # --- writing and confirming
 
     async def _submit(self, request: Request) -> None:
-        async with self._uploader.writing(request.size, blocks=isinstance(request, PutBlocks)):
+        is_repair = isinstance(request, PutBlocks) and request.claim == NO_CLAIM
+        async with self._uploader.writing(request.size, blocks=isinstance(request, PutBlocks), is_repair=is_repair):
             await super()._submit(request)
 
     async def claim(self, part: ClaimPart) -> None:

@@ -37,6 +37,8 @@ _FIRST_RATE: Final = 2_000_000
 _RATE_MIN: Final = 50_000
 _IDLE_SECONDS: Final = 60.0
 """Without a write for so long, a segment is uploaded though it is not full and no receipt waits for it."""
+_REPAIR_IDLE_SECONDS: Final = 5.0
+"""The same after a repair. Owners already have receipts for repaired blocks, so none of them asks for the upload."""
 _PAUSE_SECONDS: Final = 5.0
 _PAUSE_SECONDS_MAX: Final = 300.0
 _SPOOL: Final = 0
@@ -59,6 +61,8 @@ class Uploader:
         self._sending = asyncio.Semaphore(_AT_ONCE)
         self._wanted = 0
         """The last segment that is not to wait until it is full."""
+        self._has_repairs = False
+        """Whether repaired blocks were written since the spool was last idle."""
         self._failures: dict[int, CapsaError] = {}
         self._written = asyncio.Event()
         self._progress = asyncio.Event()
@@ -78,7 +82,7 @@ class Uploader:
             _pulse(self._retry)
 
     @asynccontextmanager
-    async def writing(self, size: int, *, blocks: bool) -> AsyncIterator[None]:
+    async def writing(self, size: int, *, blocks: bool, is_repair: bool = False) -> AsyncIterator[None]:
         """Wait for room in the spool for what is written within the context; raises the `failure` if there is none."""
         await self._until(lambda: self.size + self._unseen + self._coming < self._limit(blocks=blocks))
         self._coming += size
@@ -87,6 +91,7 @@ class Uploader:
         finally:
             self._coming -= size
             self._unseen += size
+            self._has_repairs |= is_repair
             self.wake()
 
     def _limit(self, *, blocks: bool) -> float:
@@ -119,8 +124,8 @@ class Uploader:
                 except CapsaError as error:
                     self._failures[_SPOOL] = fresh(error)
                 _pulse(self._progress)
-                if not await wait_at_most(_IDLE_SECONDS, self._written):
-                    self._wanted = max(self._disk.spooled, default=0)
+                if not await wait_at_most(_REPAIR_IDLE_SECONDS if self._has_repairs else _IDLE_SECONDS, self._written):
+                    self._wanted, self._has_repairs = max(self._disk.spooled, default=0), False
 
     async def look(self) -> list[SegmentState]:
         """Measure the spool, and return the segments to upload now."""
