@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from contextlib import contextmanager
 
 import pytest
 
-from capsa.platform.files import open_file
+from capsa.platform.durable_files import sync_open_folder
+from capsa.platform.files import open_file, open_folder, open_regular_file
+from capsa.platform.machine.drives import may_be_media_error
 
 
 @contextmanager
@@ -30,3 +33,20 @@ def test_the_flags_create_truncate_and_append(tmp_path, follow):
         assert path.read_bytes() == expected
     with pytest.raises(FileExistsError):
         open_file(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, follow=follow)
+
+
+def test_only_a_regular_file_is_opened_as_one(tmp_path):
+    (tmp_path / "file").write_bytes(b"ab")
+    (tmp_path / "folder").mkdir()
+    with closing(open_folder(tmp_path)) as folder:
+        with closing(open_regular_file("file", folder=folder)) as descriptor:
+            assert os.read(descriptor, 9) == b"ab"
+        assert open_regular_file("folder", folder=folder) is None
+        with pytest.raises(FileNotFoundError):
+            open_regular_file("missing", folder=folder)
+        sync_open_folder(folder)
+
+
+def test_only_errors_of_the_medium_may_be_media_errors():
+    numbers = (errno.EIO, errno.EACCES, errno.ENOENT, errno.ETIMEDOUT, None)
+    assert [number for number in numbers if may_be_media_error(OSError(number, ""))] == [errno.EIO]

@@ -142,12 +142,18 @@ def sync_folder(path: Path) -> None:
     """Make the files made, renamed and removed in a folder survive power loss, as far as its file system can."""
     descriptor = open_folder(path)
     try:
+        sync_open_folder(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def sync_open_folder(descriptor: int) -> None:
+    """As `sync_folder`, for a folder that is open."""
+    try:
         sync_whole(descriptor)
     except OSError as error:
         if error.errno not in _UNSUPPORTED:  # some network disks sync files alone
             raise
-    finally:
-        os.close(descriptor)
 
 
 def allocate(descriptor: int, size: int) -> None:

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import errno
 import os
+import stat
 import sys
 from pathlib import Path
 from typing import Final
+
+from capsa.platform.status import read_status
 
 if sys.platform == "win32":
     from capsa.platform.windows import handles as windows
@@ -46,6 +49,23 @@ def open_file(
         return windows.open_file(os.fspath(path), flags, follow=follow, folder=folder)
     else:
         return _open(path, flags | _NEVER_WAIT, mode, follow, folder, keep_access_time)
+
+
+def open_regular_file(name: str, *, folder: int) -> int | None:
+    """Open a name in an open folder for reading; None if it is a link, a folder, a FIFO, a socket or a device.
+
+    The name is checked first, because opening a device can have effects. The open file is checked again, because
+    another program may have replaced the name in between.
+    """
+    if not stat.S_ISREG(read_status(name, follow=False, folder=folder).st_mode):
+        return None
+    descriptor, is_regular = open_file(name, follow=False, folder=folder), False
+    try:
+        is_regular = stat.S_ISREG(os.fstat(descriptor).st_mode)
+    finally:
+        if not is_regular:
+            os.close(descriptor)
+    return descriptor if is_regular else None
 
 
 def open_folder(

@@ -17,6 +17,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
+from msgspec import Struct
+
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder, note_words_shown
 from capsa.api.home.recovery_phrase import phrase_of
@@ -252,11 +254,20 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
     return True
 
 
+class SourceReport(Struct, frozen=True):
+    """What a `RecoverySource` has given."""
+
+    notes: Sequence[str] = ()
+    """Sentences on how old the data is, on what is missing, and on what was skipped."""
+    may_lack_newer: bool = False
+    """Whether the source has something that could not be read, and that may be newer than what was recovered."""
+
+
 class RecoverySource(Protocol):
     """A store to recover from, so that no member need answer."""
 
-    async def read_into(self, connection: HomeConnection) -> Sequence[str]:
-        """Have the home's node take in what it has; return sentences on how old that is, and on what is missing."""
+    async def read_into(self, connection: HomeConnection) -> SourceReport:
+        """Have the home's node take in what the source has."""
         ...
 
 
@@ -290,7 +301,7 @@ async def recovering(
 
     try:
         async with connect_home(root, unlock=unlock) as connection:
-            notes = () if source is None else await source.read_into(connection)
+            report = SourceReport() if source is None else await source.read_into(connection)
             facts = await _seek_admission(connection.link, _STANDING_SECONDS, _STANDING_AFTER_REFUSAL_SECONDS)
             if facts.refusal and not facts.admitted:
                 raise RefusedError(
@@ -306,7 +317,7 @@ async def recovering(
                     f"{FROM_DISK_HINT}",
                 )
             met = True  # from now on the home is good for something
-            warnings = (*notes, *_warnings(recovered, await connection.roster(), has_source=source is not None))
+            warnings = (*report.notes, *_warnings(recovered, await connection.roster(), has_source=source is not None))
             counts = recovered.keys, recovered.answered, recovered.others
             if passphrase:
                 await _count_once(connection)
@@ -315,7 +326,7 @@ async def recovering(
                 *_ids(connection.home),
                 *counts,
                 (*warnings, *_name_missing(missing)),
-                complete=missing.is_nothing,
+                complete=missing.is_nothing and not report.may_lack_newer,
                 missing=tuple(missing.paths),
                 damaged_snapshots=tuple(missing.snapshots),
             )

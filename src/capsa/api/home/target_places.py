@@ -41,7 +41,7 @@ class SystemPlaces:
     def _make_bucket(self, address: TargetAddress, folder: str) -> Bucket:
         location = os.fsdecode(address.location)
         if not address.is_bucket:
-            return DirectoryBucket(Path(location, folder))
+            return DirectoryBucket(Path(location), folder)
         from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none
 
         credentials = partial(read_credentials, os.fsdecode(address.credentials))

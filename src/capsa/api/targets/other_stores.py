@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.create import SourceReport
 from capsa.api.home.folder import Home
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
@@ -24,6 +24,7 @@ from capsa.core.ids import BlockId
 from capsa.core.members.cards import ContactCard
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.moments import show_moment
+from capsa.core.targets.skipped import describe_skipped
 from capsa.core.text.quantities import count_of, show_age
 from capsa.errors import CapsaError, HomeInUseError, NotFoundError, RefusedError, UsageError
 from capsa.runtime import loop_time
@@ -43,7 +44,7 @@ class OtherStore:
     card: ContactCard
     progress: Progress = ignore_progress
 
-    async def read_into(self, connection: HomeConnection) -> Sequence[str]:
+    async def read_into(self, connection: HomeConnection) -> SourceReport:
         place = os.fsdecode(self.address.location)
         if os.path.realpath(connection.home.root) == place:  # noqa: ASYNC240
             raise UsageError("A data directory cannot be recovered into itself.", "Choose a new folder with --home.")
@@ -55,7 +56,7 @@ class OtherStore:
                 f"At least {count_of(lacking, 'block')} of your files could not be found there; 'capsa verify' "
                 "names the files. To add the rest, repeat the command with another store, or when members are online."
             )
-        return notes
+        return SourceReport([*notes, *describe_skipped(done, place)])
 
 
 async def _count_missing_beginnings(connection: HomeConnection) -> int:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.addresses import is_on_same_disk
@@ -17,6 +17,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, make_card
 from capsa.core.signatures import decode_signed
 from capsa.core.snapshots.moments import show_moment
+from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
 from capsa.core.text.quantities import count_of, show_age
 from capsa.core.text.times import rfc3339
@@ -35,13 +36,21 @@ class TargetSource:
     card: ContactCard
     progress: Progress = ignore_progress
 
-    async def read_into(self, connection: HomeConnection) -> Sequence[str]:
+    async def read_into(self, connection: HomeConnection) -> SourceReport:
         shares_disk = await is_on_same_disk(self.address, connection.home.root)
         request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
         line = (await connection.link.ask(request, TargetAdded)).line
         done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
-        notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
+        if done.may_lack_newer:
+            notes = [
+                f"The last update of {line.name} that can be read is from {show_moment(done.as_of)}, {age} ago."
+                " It may have a later update, whose state cannot be read. If you have another target, run"
+                " 'capsa recover --from' with that one, too."
+            ]
+        else:
+            notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
+        notes += describe_skipped(done, line.name)
         if done.lacking:
             notes.append(
                 f"It lacks {count_of(done.lacking, 'block')}."
@@ -53,7 +62,7 @@ class TargetSource:
                 f"Its last complete update was on {show_moment(done.complete_as_of)}. To get the files of that time,"
                 f" run 'capsa bin restore --at {when}', then 'capsa restore FOLDER --at {when} -o DIR'."
             )
-        return notes
+        return SourceReport(notes, done.may_lack_newer)
 
 
 async def find_target_source(
@@ -85,4 +94,6 @@ async def find_target_source(
     if listing.newest:
         state = max(listing.newest, key=lambda one: one.name.time).state
         return TargetSource(address, make_card(decode_signed(state.founding), state.secrets[0], ()), progress)
-    raise IntegrityError("All states on this target are damaged.", "Recover from another target, or from a member.")
+    raise IntegrityError(
+        "All states on this target are damaged or unreadable.", "Recover from another target, or from a member."
+    )

@@ -7,7 +7,7 @@ stays on the node: in an object it is all zeros. Equal names mean equal bytes, s
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from blake3 import blake3
@@ -128,6 +128,37 @@ def decode_summary(name: ObjectName, summary: bytes) -> list[Record]:
     if (at, offset) != (len(summary), name.segment_size) or not is_summary(name, summary):
         raise FormatError("The summary of an object is damaged.")
     return records
+
+
+def salvage_records(name: ObjectName, data: bytes) -> tuple[list[Record], int]:
+    """Return the summary of the first records in a damaged object's bytes, and the offset at which they end.
+
+    Each header, and each payload except a block's, is stored twice: in the segment and in the summary. One intact copy
+    is enough. The walk ends at a header that is damaged in both places. The payloads of blocks are not checked.
+    """
+    segment, records = public_header(name.number), list[Record]()
+    offset, at = SEGMENT_HEADER_SIZE, name.segment_size
+    while offset < name.segment_size:
+        copies = (decode_record_header(segment, offset, data[one : one + RECORD_HEADER_SIZE]) for one in (offset, at))
+        if (header := next(filter(None, copies), None)) is None:
+            break
+        record, at = Record(offset, header, b""), at + RECORD_HEADER_SIZE
+        if record.stop > name.segment_size:
+            break
+        if record.is_block:
+            records.append(record)
+        else:
+            payloads = filter(record.matches, (data[record.start : record.stop], data[at : at + header.length]))
+            records += [Record(offset, header, payload) for payload in payloads][:1]
+            at += header.length
+        offset += record_size(header.length)
+    return records, offset
+
+
+def record_cuts(records: Iterable[Record], start: int, stop: int) -> list[int]:
+    """Return the ascending offsets that divide a range of an object so that the payload of each record is one piece."""
+    edges = (edge for record in records for edge in (record.start, record.stop) if start < edge < stop)
+    return sorted({start, stop, *edges})
 
 
 def is_summary(name: ObjectName, data: Buffer) -> bool:

@@ -17,6 +17,7 @@ from typing import Annotated, Final
 import msgspec
 from blake3 import blake3
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from capsa.core.bucket.objects import parse_name
 from capsa.core.bucket.writers import parse_writer
@@ -76,13 +77,18 @@ class Descriptor(Struct, frozen=True):
 
     @staticmethod
     def parse(data: bytes) -> Descriptor:
-        """Raises `FormatError` if it is damaged, and `HomeError` if a newer capsa wrote it."""
+        """Raises `FormatError` if it is damaged, and `HomeError` if a newer capsa wrote it.
+
+        Anybody can write a descriptor, and its name appears in messages and notifications. So each character of the
+        name that is not printable is replaced with an underscore.
+        """
         try:
             if msgspec.json.decode(data, type=_Versioned).version > VERSION:
                 raise HomeError("This target was written by a newer capsa.", "Update capsa on this computer.")
             fields = msgspec.json.decode(data)
             if fields.pop("checksum", None) == _checksum(fields):
-                return msgspec.convert(fields, Descriptor)
+                found = msgspec.convert(fields, Descriptor)
+                return replace(found, name="".join(one if one.isprintable() else "_" for one in found.name))
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
             pass
         raise FormatError(f"The file {DESCRIPTOR} is damaged.")

@@ -25,6 +25,7 @@ from capsa.stores.bucket.network_state import read_network_state
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Borrowed, Places
 from capsa.stores.targets.other_store import open_other_store
+from capsa.stores.targets.store import TargetStore
 
 
 class OtherStoreRecovery(Component):
@@ -75,6 +76,8 @@ class OtherStoreRecovery(Component):
             await self._recovery.take_claims(store, parts, progress, target=None)
             # Old heads need these, and a bucket's newest head may be some minutes older than its releases.
             await self._recovery.take_released(store, parts, progress)
+            if isinstance(store, TargetStore):
+                progress.skipped.update(store.skipped_objects)
         earlier = sorted(set(await self._storage.segments.parts(owner)).difference(parts))
         await self._recovery.take_claims(
             self._storage.segments, earlier, progress, target=None

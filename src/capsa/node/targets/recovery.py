@@ -27,6 +27,7 @@ from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
 from capsa.stores.targets.states import States
+from capsa.stores.targets.store import TargetStore
 
 
 class StoreWithReleases(BlockStore, Protocol):
@@ -57,12 +58,18 @@ def marks_of(heads: Sequence[Head]) -> tuple[DeviceMark, ...]:
 
 
 async def read_blocks(store: StoreWithReleases, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
-    """Return those of some blocks that a store has intact; together they fit into a message."""
+    """Return those of some blocks that a store has intact; together they fit into a message.
+
+    The store is told of the blocks whose bytes are wrong, so that it counts them as damaged.
+    """
     found = await store.get_several(blocks, PAYLOAD_SIZE_MAX)
     for block in blocks:
         with suppress(IntegrityError, NotFoundError):
             found[block] = found[block] if block in found else await store.get(block)
-    return {block: data for block, data in found.items() if block_id(data) == block}
+    intact = {block: data for block, data in found.items() if block_id(data) == block}
+    if wrong := [block for block in found if block not in intact]:
+        await store.quarantine(wrong)
+    return intact
 
 
 class TargetRecovery(Component):
@@ -89,7 +96,8 @@ class TargetRecovery(Component):
         for prefix, states in listing.authentic.items():
             async with site.using(prefix) as store:
                 await store.compare()
-                heads += await self.take_in(site, store, states, progress)
+                heads += await self._take_in(site, store, states, progress)
+                progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
         if not progress.lacking and not self._registry.get(site.id).updated:
             unasked, discoveries = tuple(sorted(progress.unasked)), (await self._last_count.recall()).discoveries
@@ -97,7 +105,16 @@ class TargetRecovery(Component):
                 site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
             )
 
-    async def take_in(self, site: Site, store: StoreWithReleases, states: States, progress: Progress) -> list[Head]:
+    async def take_in(self, site: Site, store: TargetStore, states: States, progress: Progress) -> list[Head]:
+        """Take in the newest state of one computer for an update, and return its heads.
+
+        Unlike a recovery, this raises if a request for an object has failed. The update would count the state as taken
+        in for good, and its prefix could be deleted later.
+        """
+        store.check_fully_listed()
+        return await self._take_in(site, store, states, progress)
+
+    async def _take_in(self, site: Site, store: StoreWithReleases, states: States, progress: Progress) -> list[Head]:
         """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
         if states.newest is None:
             return []

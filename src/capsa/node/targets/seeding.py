@@ -9,7 +9,7 @@ from __future__ import annotations
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import OwnerId
+from capsa.core.ids import BlockId, OwnerId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.targets.layout import Descriptor
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, RefusedError
@@ -38,19 +38,28 @@ class Seeder(Component):
         self._limits = maintenance.limits
 
     async def seed(self, site: Site, descriptor: Descriptor, progress: Progress) -> None:
-        """Import a target; nothing is written there. `progress` counts the blocks for which there is no room."""
-        owner = self._check(descriptor)
+        """Import a target; nothing is written there.
+
+        `progress` counts the blocks for which there is no room, and those that the target should have but cannot give.
+        """
+        owner, unread = self._check(descriptor), set[BlockId]()
+        if not (prefixes := await list_unauthenticated_prefixes(site.requests)):
+            raise NotFoundError("No backup to this target was ever finished.", "Ask its owner to update it.")
         try:
             # Without the key, any prefix may be made up. So only one store is open at a time, and no empty one.
-            for prefix in await list_unauthenticated_prefixes(site.requests):
+            for prefix in prefixes:
                 if not await site.requests.page(f"{prefix}/{OBJECTS}"):
+                    progress.skipped.add(f"{prefix}/{OBJECTS}")
                     continue
                 async with site.using(prefix) as store:
                     for digest in await store.parts(owner):
-                        await self._take(store, digest, owner, progress)
+                        unread.update(await self._take(store, digest, owner, progress))
+                    progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
                 await site.forget([prefix])
         finally:
             await site.forget()
+        for some in batched(sorted(unread - progress.lacking), LIST_MAX):  # another prefix may have had them
+            progress.unreadable += len(await self._storage.store.missing(some))
 
     def _check(self, descriptor: Descriptor) -> OwnerId:
         owner = OwnerId(bytes.fromhex(descriptor.owner))
@@ -63,13 +72,14 @@ class Seeder(Component):
         self._rebalancer.check_welcome(owner)
         return owner
 
-    async def _take(self, store: TargetStore, digest: bytes, owner: OwnerId, progress: Progress) -> None:
+    async def _take(self, store: TargetStore, digest: bytes, owner: OwnerId, progress: Progress) -> list[BlockId]:
+        """Import a claim part; return the blocks that could not be read. A digest stands for an unreadable part."""
         try:
             part = self._storage.parse_part(await store.part(digest))
         except (IntegrityError, NotFoundError):  # the owner's node sends what is missing
-            return
+            return [BlockId(digest)]
         if part.owner != owner:
-            return
+            return []
         await self._releases.learn_all(part)  # the disk may be old
         live, ours = await live_blocks(store, part, self._clock.now()), dict(await self._refiller.wanted(part))
         ended = await self._storage.segments.released(
@@ -77,13 +87,13 @@ class Seeder(Component):
         )
         live = {block: item.claim for block, _, item in part.blocks if block in live and item.claim not in ended}
         if not (wanted := [block for block in ours if block in live]):
-            return
+            return []
         missing = await self._storage.store.missing(wanted)
         try:
             async with self._limits.fetching(owner, sum(part.sizes[block] for block in missing)) as has_room:
                 if not has_room:
                     progress.lacking.update(missing)
-                    return
+                    return []
                 for batch in batched(missing, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=part.sizes.__getitem__):
                     if found := await read_blocks(store, batch):
                         await self._storage.guests.put(live[batch[0]], list(found.items()))
@@ -92,6 +102,7 @@ class Seeder(Component):
                 await self._take_releases(store, part)
         except NoSpaceError:
             progress.lacking.update(await self._storage.store.missing(missing))
+        return list(await self._storage.store.missing(missing))
 
     async def _take_releases(self, store: TargetStore, part: ClaimPart) -> None:
         if released := await store.released_in(part.digest):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import sys
@@ -16,6 +17,10 @@ _EXTERNAL: Final = (b"/media/", b"/run/media/", b"/mnt/", b"/Volumes/")
 _DRIVE_MISSING: Final = frozenset({21, 53, 55, 64, 67, 433, 1167, 1231, 1232})
 """ERROR_NOT_READY, BAD_NETPATH, DEV_NOT_EXIST, NETNAME_DELETED, BAD_NET_NAME, NO_SUCH_DEVICE, DEVICE_NOT_CONNECTED,
 NETWORK_UNREACHABLE and HOST_UNREACHABLE."""
+_WINDOWS_MEDIA_ERRORS: Final = frozenset({23, 27, 30, 483, 1117, 1392})
+"""ERROR_CRC, SECTOR_NOT_FOUND, READ_FAULT, DEVICE_HARDWARE_ERROR, IO_DEVICE and FILE_CORRUPT."""
+_MEDIA_ERRORS: Final = frozenset({"EIO", "ENODATA", "EILSEQ", "EBADMSG", "EUCLEAN", "EBADE"})
+"""Errors of the device, and those by which file systems report a wrong checksum. Not every system has all of them."""
 _NO_DISKS: Final = re.compile(
     rb"(/proc|/sys|/dev|/snap|/run/(?!media/)|/var/lib/(docker|containers|snapd))(/|$|(?<=/))"
 )
@@ -31,6 +36,13 @@ def suppress_drive_dialogs() -> None:
 def is_drive_missing(error: OSError) -> bool:
     """Whether Windows reports that a drive has no medium, or that a disk or a share is gone."""
     return getattr(error, "winerror", None) in _DRIVE_MISSING
+
+
+def may_be_media_error(error: OSError) -> bool:
+    """Whether a bad sector can cause this error of a read. A disk that was just unplugged can cause the same ones."""
+    if (number := getattr(error, "winerror", None)) is not None:
+        return number in _WINDOWS_MEDIA_ERRORS
+    return errno.errorcode.get(error.errno or 0) in _MEDIA_ERRORS
 
 
 def mount_points() -> list[bytes]:

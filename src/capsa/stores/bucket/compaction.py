@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
+from capsa.core.bucket.objects import record_cuts
 from capsa.core.ids import BlockId
 from capsa.core.store.compaction import WORTH_SHARE, choose_objects
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind
@@ -91,7 +92,8 @@ class ObjectCompaction:
         data = b""
         if blocks:
             async with self._inspection.noting_failure(stored.number, start, stop):
-                data = found[0] if (found := await self._requests.get(str(stored.name), start, stop)) else b""
+                found = await self._requests.salvage(str(stored.name), record_cuts(blocks, start, stop))
+                data = found.data if found else b""
             if len(data) < stop - start:
                 self._inspection.suspects[stored.number] = None
                 return None

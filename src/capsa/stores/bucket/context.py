@@ -43,6 +43,8 @@ class BucketContext(Struct, frozen=True):
     node: str
     is_ours: Callable[[str], Awaitable[bool]]
     segment_size: int
+    damaged_objects: set[str] = set()
+    """The names of the objects in which this process has found damage, or unreadable bytes."""
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a job on a lane; what goes wrong with the disk or a database is a `CapsaError`."""

@@ -4,23 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.bucket.objects import OBJECTS, Record, is_summary
+from capsa.core.bucket.objects import OBJECTS, Record, is_summary, record_cuts
 from capsa.core.ids import BlockId
+from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, in_parallel, loop_time
 from capsa.stores.base import Scrubbed
-from capsa.stores.bucket.base import BucketError, ObjectInfo, fresh
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, fresh
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.requests import AT_ONCE
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.bucket.upkeep import Contents, Upkeep
+from capsa.stores.tables.queries import Place
 
 _UNREADABLE_SECONDS: Final = 2 * 86400.0
 """An object that fails for so long, while the bucket answers, counts as lost. It is not deleted, and may return."""
@@ -40,7 +42,10 @@ class _FailedRead(Struct):
 
 
 class Inspection:
-    """All methods raise `BucketError` while the bucket does not answer, and take nothing for lost then."""
+    """All methods raise `BucketError` while the bucket does not answer, and take nothing for lost then.
+
+    A media error (`UnreadableError`) is no such failure. It counts like wrong bytes, for the blocks that it affects.
+    """
 
     def __init__(self, context: BucketContext, segments: OpenSegments, lease: Lease, upkeep: Upkeep) -> None:
         self._context = context
@@ -51,6 +56,10 @@ class Inspection:
         self._upkeep = upkeep
         self._checking = asyncio.Lock()
         self._failed: dict[int, _FailedRead] = {}
+        self._former_places: dict[BlockId, list[tuple[int, Record]]] = {}
+        """The numbers of the objects, and the records, in which damaged blocks were stored. A cache of the table."""
+        self._searched_up_to = 0
+        """The highest object when that cache was filled. A newer object may have another copy of a block."""
         self.suspects: dict[int, ObjectInfo | None] = {}
         """The objects that `check_suspects` is to look at, and how the bucket described them, if it did."""
         self.patience_s = _UNREADABLE_SECONDS
@@ -104,11 +113,20 @@ class Inspection:
                 await self._lose(stored, "cannot be read")
                 self._failed.pop(number, None)
 
+    async def check_failed(self) -> None:
+        """Check the objects for which a request has failed; raises the error of the first one that fails again."""
+        for number in list(self._failed):
+            if stored := await self._context.run(Lane.CARE, self._table.find, number):
+                await self.check(stored)
+            self._failed.pop(number, None)
+
     async def _still_fails(self, stored: StoredObject, read: _FailedRead) -> bool:
         try:
             if self._upkeep.allows(read.stop - read.start, 1) and await self._upkeep.spend(0, 1):
                 await self._requests.get(str(stored.name), read.start, read.stop)
                 await self._upkeep.spend(read.stop - read.start, 0, urgent=True)
+        except UnreadableError:
+            await self.check(stored)
         except BucketError as error:
             await self._lease.renew(marking=False)
             read.error = fresh(error)
@@ -131,7 +149,7 @@ class Inspection:
             if size <= 0 or self._lease.outage:
                 break
             contents = await self._upkeep.contents(stored)
-            if contents.blocks or contents.others:
+            if contents.blocks or contents.others or await self._context.run(Lane.DISK, self._damaged_in, stored):
                 if not await self._upkeep.spend(stored.name.size, 1, scrubbing=True):
                     break
                 async with self.noting_failure(stored.number, 0, stored.name.size):
@@ -151,29 +169,68 @@ class Inspection:
         async with self._checking:
             if await context.run(Lane.CARE, self._table.find, stored.number) != stored:
                 return []  # it was checked or compacted meanwhile
-            if (found := await self._requests.get(str(stored.name), 0, stored.name.size)) is None:
+            records = await context.run(Lane.CARE, self._table.records, stored.number)
+            if (
+                found := await self._requests.salvage(str(stored.name), record_cuts(records, 0, stored.name.size))
+            ) is None:
                 await self._lease.renew(marking=False)
                 return await self._lose(stored, "was deleted")
-            await context.run(Lane.DISK, self._take_back, stored, memoryview(found[0]))
+            await context.run(Lane.DISK, self._take_back, stored, memoryview(found.data))
             contents = await self._upkeep.contents(stored)
-            damaged = await context.run(Lane.CARE, _find_damage, contents, memoryview(found[0]))
+            damaged = await context.run(Lane.CARE, _find_damage, contents, memoryview(found.data))
             lost = list[BlockId]()
             if damaged is not None:
                 _log.warning("object %s in the bucket was changed: %d blocks are damaged", stored.name, len(damaged))
-                lost, _ = await self._upkeep.carry(contents, [*damaged, *contents.others], found[0], 0)
+                lost, _ = await self._upkeep.carry(contents, [*damaged, *contents.others], found.data, 0)
+                context.damaged_objects.add(str(stored.name))
                 self._segments.guard.taken_out.append(stored.number)
-            if (stamp := found[1].stamp) != stored.stamp:
+            if (stamp := found.info.stamp) != stored.stamp:
                 await context.run(Lane.DISK, self._table.set_stamps, {stored.number: stamp})
             return lost
 
-    def _take_back(self, stored: StoredObject, data: memoryview) -> None:
+    def _damaged_in(self, stored: StoredObject) -> list[Record]:
+        """Return an object's records of the blocks that count as damaged. On the disk lane."""
         blocks = {BlockId(one.header.id): one for one in self._table.records(stored.number) if one.is_block}
-        sought = (blocks[block] for block in self._segments.index.damaged_among([*blocks]))
-        if right := [one for one in sought if one.matches(data[one.start : one.stop])]:
-            self._segments.index.commit([(one.header, stored.place(one), None) for one in right], [])
+        return [blocks[block] for block in self._segments.index.damaged_among([*blocks])]
+
+    def _take_back(self, stored: StoredObject, data: memoryview) -> None:
+        self._reinstate(stored, [one for one in self._damaged_in(stored) if one.matches(data[one.start : one.stop])])
+
+    def _reinstate(self, stored: StoredObject, intact: Sequence[Record]) -> None:
+        """Return damaged blocks to service, unless their object was deleted meanwhile. On the disk lane."""
+        damaged = set(self._segments.index.damaged_among([BlockId(one.header.id) for one in intact]))
+        if damaged and self._table.find(stored.number) is not None:
+            back = [(one.header, stored.place(one), None) for one in intact if one.header.id in damaged]
+            self._segments.index.commit(back, [])
+
+    async def note_unreadable(self, stored: StoredObject, block: BlockId, place: Place) -> None:
+        """Take a block out of service whose bytes have had a media error."""
+        self._context.damaged_objects.add(str(stored.name))
+        if await self._context.run(Lane.DISK, self._segments.carrier.quarantine, [(RecordKind.BLOCK, block, place)]):
+            _log.warning("a block in object %s cannot be read, and counts as damaged", stored.name)
+            self._segments.guard.taken_out.append(stored.number)
+
+    async def reread(self, block: BlockId) -> bytes | None:
+        """Read a damaged block from the objects that had it. If it is intact now, it returns to service."""
+        context = self._context
+        # The table has no index by ids, so it is searched for all damaged blocks at once.
+        highest = await context.run(Lane.READ, self._table.highest)
+        if block not in self._former_places or highest != self._searched_up_to:
+            damaged = {block, *await context.run(Lane.DISK, self._segments.index.damaged, None)}
+            self._former_places = await context.run(Lane.CARE, self._table.records_of, damaged)
+            self._searched_up_to = highest
+        for number, record in self._former_places.get(block, ()):
+            if stored := await context.run(Lane.READ, self._table.find, number):
+                with suppress(UnreadableError):
+                    found = await self._requests.get(str(stored.name), record.start, record.stop)
+                    if found and record.matches(found[0]):
+                        await context.run(Lane.DISK, self._reinstate, stored, [record])
+                        return found[0]
+        return None
 
     async def _lose(self, stored: StoredObject, reason: str) -> list[BlockId]:
         contents = await self._upkeep.contents(stored)
+        self._context.damaged_objects.add(str(stored.name))
         lost, _ = await self._upkeep.carry(contents, [*contents.blocks, *contents.others], b"", 0)
         await self._upkeep.forget(stored.number)
         if lost:

@@ -14,11 +14,19 @@ from typing import Final, TypeAlias
 from blake3 import blake3
 
 from capsa.core.batches import batched
-from capsa.core.bucket.objects import OBJECTS, ObjectName, Record, decode_summary, parse_name, public_header
-from capsa.core.store.segments import SEGMENT_HEADER_SIZE
+from capsa.core.bucket.objects import (
+    OBJECTS,
+    ObjectName,
+    Record,
+    decode_summary,
+    is_summary,
+    parse_name,
+    public_header,
+    salvage_records,
+)
 from capsa.errors import FormatError
 from capsa.runtime import Lane, in_parallel
-from capsa.stores.bucket.base import BucketError, ObjectInfo
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.context import BucketContext
 from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.requests import AT_ONCE
@@ -32,6 +40,11 @@ _SUMMARIES_SIZE: Final = 8 * 1024 * 1024
 """Bytes of summaries that are in memory at once."""
 _LAST_NAME: Final = f"{OBJECTS}/~"
 _TOLD_EVERY: Final = 10_000
+_SECTOR_SIZE: Final = 4096
+_UNCHECKED: Final = "unchecked"
+"""The stamp of an object whose blocks were taken in despite its damage. It makes the next listing suspect it."""
+_NUMBER_ADOPTED_MAX: Final = 500_000_000
+"""A higher number in a name is not continued: a stray object could otherwise use up the numbers that names can have."""
 
 _log = logging.getLogger(__name__)
 
@@ -63,7 +76,8 @@ class Listing:
         self.suspects: dict[int, ObjectInfo | None] = {}
         self.postponed = False
         """Whether an object was left out that may be an upload under way."""
-        self.unreadable = 0
+        self.unreadable = list[str]()
+        """The names of the objects that were left out because requests for them failed. They may be intact."""
         self.error = BucketError("")
         """That of the last unreadable object."""
 
@@ -101,36 +115,59 @@ class Listing:
             _log.info("the index has %d objects of the bucket so far", self.objects)
 
     async def _fetch(self, name: ObjectName) -> Found | None:
-        requests = self._context.requests
+        is_new = name.number > self._settled
         try:
-            if name.number > self._settled and name.summary_size:
-                if (found := await requests.get(str(name), name.segment_size, name.size)) is None:
-                    return None
-                with suppress(FormatError):
+            if is_new and name.summary_size:
+                with suppress(FormatError, UnreadableError):
+                    if (found := await self._context.requests.get(str(name), name.segment_size, name.size)) is None:
+                        return None
                     return name, found[1].stamp, await self._context.run(Lane.CARE, decode_summary, name, found[0])
             async with self._reading_whole:
-                if (found := await requests.get(str(name), 0, name.segment_size)) is None:
-                    return None
-                return name, found[1].stamp, await self._context.run(Lane.CARE, _salvage, name, found[0])
+                return await self._fetch_whole(name, is_new=is_new)
         except BucketError as error:
-            self.unreadable, self.error = self.unreadable + 1, error
+            self.unreadable.append(str(name))
+            self.error = error
             return None
+
+    async def _fetch_whole(self, name: ObjectName, *, is_new: bool) -> Found | None:
+        """Find the records of an object in its bytes.
+
+        The damaged blocks of a new object are taken in, too, as its summary would have listed them. Inspection then
+        marks them as damaged, and knows where to read them again. Of other objects, only the intact blocks count,
+        because a damaged one would take the place of the copy that has replaced it.
+        """
+        context = self._context
+        if (
+            found := await context.requests.salvage(str(name), [*range(0, name.size, _SECTOR_SIZE), name.size])
+        ) is None:
+            return None
+        records, wrong = await context.run(Lane.CARE, _salvage, name, found.data)
+        if not (found.is_whole and is_summary(name, found.data[name.segment_size :])) or wrong:
+            context.damaged_objects.add(str(name))
+        if not (records or found.is_whole):
+            return None  # the next listing tries again; as an empty object, compaction would delete it
+        if is_new and wrong:
+            return name, _UNCHECKED, records
+        return name, found.info.stamp, [one for one in records if one.offset not in wrong]
 
 
 def add_found(context: BucketContext, found: Sequence[Found]) -> None:
     """Put objects into the table, behind all segments that are there. On the disk lane."""
     number, objects = max((context.table.highest(), *context.disk.spooled)), []
     for name, stamp, records in found:
-        number = max(number + 1, name.number)
+        number = max(number + 1, name.number if name.number <= _NUMBER_ADOPTED_MAX else 0)
         # Its "secret" only tells it from another segment that the index may know under this number.
         objects.append((StoredObject(number, name, stamp, blake3(str(name).encode()).digest()), records))
     context.table.add(objects)
 
 
-def _salvage(name: ObjectName, data: bytes) -> list[Record]:
-    """Return the summary of the intact records in a segment's bytes."""
-    found = scan(_Download(data), public_header(name.number), SEGMENT_HEADER_SIZE)
-    return [Record(one.offset, one.header, one.payload).summarised() for one in found if one.intact]
+def _salvage(name: ObjectName, data: bytes) -> tuple[list[Record], set[int]]:
+    """Return the summary of the records that can be found in an object's bytes, and the offsets of damaged blocks."""
+    records, offset = salvage_records(name, data)
+    found = scan(_Download(data[: name.segment_size]), public_header(name.number), offset)
+    rest = ((Record(one.offset, one.header, one.payload), one.intact) for one in found)
+    records += [one.summarised() for one, intact in rest if intact or (one.is_block and one.stop <= name.segment_size)]
+    return records, {one.offset for one in records if one.is_block and not one.matches(data[one.start : one.stop])}
 
 
 class _Download:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from itertools import pairwise
 from typing import Final, TypeVar
+
+from msgspec import Struct
 
 from capsa.core.bucket.budget import Usage, month_of
 from capsa.runtime import Clock, Entropy
-from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, silence
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, UnreadableError, silence
 
 R = TypeVar("R")
 
@@ -21,6 +24,18 @@ _DOWNLOAD_RATE: Final = 200_000
 """Bytes a second that a first attempt must reach. Each further one has twice the time."""
 _PAUSES: Final = (0.25, 1.0, 4.0)
 """Most seconds before each repeat."""
+_PIECES_AT_ONCE: Final = 16
+"""Into how many pieces an unreadable range is divided in one step. Each read of a bad sector can take seconds."""
+
+
+class Salvaged(Struct, frozen=True):
+    """A range of an object, as far as it could be read."""
+
+    data: bytes
+    """The bytes of the range, with zeros in place of the unreadable pieces."""
+    info: ObjectInfo
+    is_whole: bool
+    """Whether every piece could be read."""
 
 
 class Requests:
@@ -65,8 +80,41 @@ class Requests:
 
     async def look_up(self, name: str) -> ObjectInfo | None:
         """Return how an object is now. This reads a byte, since the answer to a HEAD names no cause."""
-        found = await self.get(name, 0, 1)
+        try:
+            found = await self.get(name, 0, 1)
+        except UnreadableError:
+            return await self._find_listed(name)
         return found[1] if found else None
+
+    async def _find_listed(self, name: str) -> ObjectInfo | None:
+        page = await self.page(name.rpartition("/")[0], after=name[:-1])
+        return next((one for one in page if one.name == name), None)
+
+    async def salvage(self, name: str, cuts: Sequence[int]) -> Salvaged | None:
+        """Read an object from the first to the last of some ascending offsets; None if it is gone.
+
+        A media error costs only the pieces, between two neighbouring `cuts`, that contain unreadable bytes. Without
+        such an error, this is a single request.
+        """
+        try:
+            found = await self.get(name, cuts[0], cuts[-1])
+        except UnreadableError:
+            data, info = await self._read_around_errors(name, cuts), await self._find_listed(name)
+            return Salvaged(data, info, is_whole=False) if info else None
+        return Salvaged(*found, is_whole=True) if found else None
+
+    async def _read_around_errors(self, name: str, cuts: Sequence[int]) -> bytes:
+        """Return a range that could not be read in one request."""
+        if (last := len(cuts) - 1) == 1:
+            return bytes(cuts[1] - cuts[0])
+        pieces = list[bytes]()
+        for first, end in pairwise([*range(0, last, -(-last // _PIECES_AT_ONCE)), last]):
+            try:
+                found = await self.get(name, cuts[first], cuts[end])
+                pieces.append((found[0] if found else b"").ljust(cuts[end] - cuts[first], b"\0"))
+            except UnreadableError:
+                pieces.append(await self._read_around_errors(name, cuts[first : end + 1]))
+        return b"".join(pieces)
 
     async def page(self, folder: str, last: Sequence[ObjectInfo] = (), *, after: str = "") -> list[ObjectInfo]:
         """Return the page of a folder that follows the `last` one, or else the name `after`; empty at the end."""

@@ -25,7 +25,7 @@ from capsa.core.store.segments import NO_CLAIM
 from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, RefusedError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group, in_parallel, loop_time
 from capsa.stores.base import Scrubbed, first_of
-from capsa.stores.bucket.base import FOLDER, WAIT_HINT, Bucket, BucketError, ObjectInfo
+from capsa.stores.bucket.base import FOLDER, WAIT_HINT, Bucket, BucketError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.compaction import ObjectCompaction
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.handover import hand_over, keeps_files
@@ -249,7 +249,7 @@ class BucketStore(SegmentStore):
             await listing.compare()
             if not listing.unreadable:
                 break
-        if listing.unreadable > max(1, listing.objects // _UNREADABLE_SHARE):
+        if len(listing.unreadable) > max(1, listing.objects // _UNREADABLE_SHARE):
             raise listing.error
         await context.run(Lane.DISK, self._table.note, {_LOCATION: self._location})
         self._listed(listing)
@@ -375,7 +375,7 @@ class BucketStore(SegmentStore):
         self._list_at = loop_time() + (_LIST_SECONDS if is_whole else self._list_pause)
         self._list_pause = _SOON_SECONDS if is_whole else min(4 * self._list_pause, _LIST_SECONDS)
         if listing.unreadable:
-            _log.warning("%d objects in the bucket cannot be read: %s", listing.unreadable, listing.error.message)
+            _log.warning("%d objects in the bucket cannot be read: %s", len(listing.unreadable), listing.error.message)
 
     def _take_in(self, found: Sequence[Found]) -> None:
         """Add objects to the open store, as an opening would find them."""
@@ -453,6 +453,10 @@ class BucketStore(SegmentStore):
                     else:
                         stop = min(stop, start + size)
                         data = await self._ranges.read(stored, start, stop)
+            except UnreadableError:
+                await self._inspection.note_unreadable(stored, block, place)
+                self._tell_losses()
+                continue
             except BucketError:
                 if self._lease.outage is None:
                     self._inspection.note_failure(stored.number, start, stop)

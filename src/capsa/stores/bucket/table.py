@@ -5,7 +5,7 @@ It is an SQLite database that can be rebuilt from the bucket. Synchronous, from 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import lru_cache
 from threading import Lock
@@ -14,6 +14,7 @@ from typing import Any, Final
 import apsw
 
 from capsa.core.bucket.objects import ObjectName, Record, parse_name
+from capsa.core.ids import BlockId
 from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import HomeError
 from capsa.stores.bucket.base import FOLDER, ObjectInfo
@@ -136,6 +137,15 @@ class ObjectTable:
             for position, kind, *fields, payload in self._rows(sql, base + start, base + stop)
         ]
 
+    def records_of(self, blocks: Set[BlockId]) -> dict[BlockId, list[tuple[int, Record]]]:
+        """Return the records of each of some blocks, with the numbers of their objects. This reads the whole table."""
+        found: dict[BlockId, list[tuple[int, Record]]] = {block: [] for block in blocks}
+        sql = "SELECT * FROM records WHERE kind = ? AND id IN (SELECT value FROM carray(?))"
+        for position, kind, *fields, payload in self._rows(sql, int(RecordKind.BLOCK), apsw.carray(tuple(blocks))):
+            record = Record(position % _SPAN, RecordHeader(RecordKind(kind), *fields), payload)
+            found[BlockId(record.header.id)].append((position // _SPAN, record))
+        return found
+
     def _objects(self, condition: str, *values: apsw.SQLiteValue) -> list[StoredObject]:
         found = []
         for number, text, stamp, secret in self._rows(f"SELECT * FROM objects WHERE {condition}", *values):
@@ -144,7 +154,7 @@ class ObjectTable:
             found.append(StoredObject(number, name, stamp, secret))
         return found
 
-    def _rows(self, sql: str, *values: apsw.SQLiteValue) -> list[Any]:
+    def _rows(self, sql: str, *values: apsw.Binding) -> list[Any]:
         with self._lock:
             return self._db.execute(sql, values).fetchall()
 

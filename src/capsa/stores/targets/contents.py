@@ -21,7 +21,7 @@ from capsa.core.targets.layout import (
     prefix_of,
 )
 from capsa.errors import CapsaError, FormatError, HomeError
-from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, silence
+from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, silence
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
 
@@ -82,7 +82,7 @@ class Subfolder:
 async def read_descriptor(places: Places, address: TargetAddress) -> Descriptor | None:
     """Return which target is at an address, or None; raises `BucketError`, and as `Descriptor.parse`.
 
-    If the descriptor is damaged, its copy is looked for.
+    If the descriptor is damaged, unreadable or missing, its copy is looked for.
     """
     try:
         async with asyncio.timeout(_LOOK_SECONDS):
@@ -96,15 +96,25 @@ async def read_descriptor(places: Places, address: TargetAddress) -> Descriptor 
 
 
 async def _read_descriptor(bucket: Bucket) -> Descriptor | None:
+    failure: CapsaError | None = None
+    for name in (DESCRIPTOR, DESCRIPTOR_COPY):
+        try:
+            if found := await _get_descriptor(bucket, name):
+                return Descriptor.parse(found[0])
+        except (FormatError, HomeError, UnreadableError) as error:  # the damage may be in the version
+            failure = error
+    if failure is not None:
+        raise failure
+    return None
+
+
+async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo] | None:
     try:
-        found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
+        return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
+    except UnreadableError:
+        raise UnreadableError(f"The file {name} cannot be read.") from None
     except BucketError:  # a service names its region, for one, only in a refusal
-        found = await bucket.get(DESCRIPTOR, 0, DESCRIPTOR_SIZE_MAX)
-    with suppress(FormatError, HomeError):  # the damage may be in the version
-        if found:
-            return Descriptor.parse(found[0])
-    found = await bucket.get(DESCRIPTOR_COPY, 0, DESCRIPTOR_SIZE_MAX) or found
-    return Descriptor.parse(found[0]) if found else None
+        return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
 
 
 async def create_target(requests: Requests, descriptor: Descriptor) -> None:
@@ -118,8 +128,8 @@ async def repair_descriptor(requests: Requests, descriptor: Descriptor) -> None:
     """Replace a descriptor or its copy if it is damaged. The other one must show that this is still the same disk."""
 
     async def read(name: str) -> bytes | None:
-        found = await requests.get(name, 0, DESCRIPTOR_SIZE_MAX)
-        with suppress(FormatError, HomeError):
+        with suppress(FormatError, HomeError, UnreadableError):
+            found = await requests.get(name, 0, DESCRIPTOR_SIZE_MAX)
             return found[0] if found and Descriptor.parse(found[0]) == descriptor else None
         return None
 

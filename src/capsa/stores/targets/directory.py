@@ -2,6 +2,9 @@
 
 It needs no links, locks, permissions or times, so FAT32, exFAT, SMB and NFS serve. No file stays open between calls, so
 the disk can be unmounted at any pause. Each call has a thread of its own, since one may hang with its share for ever.
+
+Somebody else may have had the disk. So each path is opened one name at a time, relative to the open folder before it,
+and no link is followed on the way. Only regular files count as objects, and no existing file is opened for writing.
 """
 
 from __future__ import annotations
@@ -9,25 +12,39 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-from collections.abc import Callable, Sequence
-from contextlib import suppress
-from itertools import count
+import stat
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from itertools import count, islice
 from pathlib import Path
 from threading import BoundedSemaphore, Thread
 from typing import Final, TypeVar
 
+from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, DESCRIPTOR_SIZE_MAX, FOLDER, README_NAME
 from capsa.core.targets.layout import UNFINISHED as UNFINISHED  # noqa: PLC0414 - for other kinds of drives
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.platform.durable_files import remove_file, replace_file, retry_while_held, sync_file, sync_folder, write_at
-from capsa.platform.files import long_path, open_file
-from capsa.platform.machine.drives import is_drive_missing
-from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, silence
+from capsa.platform.durable_files import (
+    forget_cached,
+    read_at,
+    retry_while_held,
+    sync_file,
+    sync_folder,
+    sync_open_folder,
+    write_at,
+)
+from capsa.platform.files import long_path, open_file, open_folder, open_regular_file
+from capsa.platform.folders import Entry, list_folder, make_folder, remove, rename
+from capsa.platform.machine.drives import is_drive_missing, may_be_media_error
+from capsa.platform.status import read_status
+from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnreadableError, silence
 from capsa.stores.disk import HELD_HINT
 
 R = TypeVar("R")
 
 _ABSENT_HINT: Final = "Plug in its disk, or mount its share."
 _THREADS_MAX: Final = 64
+_UNFINISHED_TRIES: Final = 100
+"""How many names are tried for an unfinished file. An earlier process with the same id may have left some."""
 
 
 class AbsentError(BucketRefusedError):
@@ -43,80 +60,158 @@ def is_absence(error: CapsaError) -> bool:
 
 
 class DirectoryBucket:
-    """The files below `root`. That folder itself is never created: without it, all methods raise `AbsentError`."""
+    """The files below a `folder` of the path `place`. That folder is never created: without it, all methods raise
+    `AbsentError`.
+
+    `place` and its entry `capsa-target` may be links, since the owner chooses where a target is. A link further down
+    raises `BucketRefusedError` if it stands for a folder, and counts as missing if it stands for a file.
+    """
 
     page_size = 100_000
     billed_days_min = 0
 
-    def __init__(self, root: Path) -> None:
-        self.location = os.fsencode(root).hex()
-        self._root = long_path(root)
+    def __init__(self, place: Path, folder: str = "") -> None:
+        self.location = os.fsencode(place / folder).hex()
+        self._place = long_path(place)
+        self._root = folder.split("/") if folder else []
+        """The names of the folders that lead from the place to the objects."""
         self._threads = BoundedSemaphore(_THREADS_MAX)
         self._numbers = count()
 
+    def _path(self, name: str) -> list[str]:
+        return [*self._root, *name.split("/")]
+
+    @contextmanager
+    def _opened(self, path: Sequence[str], *, create: bool = False) -> Iterator[int]:
+        """Yield the open folder at a path below the place. With `create`, those below the root are made if needed."""
+        is_in_target = bool(path) and path[0] == FOLDER
+        start = self._place / FOLDER if is_in_target else self._place
+        if create and is_in_target and not self._root and not os.path.lexists(start):
+            start.mkdir(exist_ok=True)
+            sync_folder(self._place)
+        with ExitStack() as opened:
+            opened.callback(os.close, folder := open_folder(start))
+            for depth in range(is_in_target, len(path)):
+                may_create = create and depth >= len(self._root)
+                opened.callback(os.close, folder := _open_subfolder(path[: depth + 1], folder, create=may_create))
+            yield folder
+
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
-        unfinished = self._root / f"{name}.{os.getpid()}-{next(self._numbers)}{UNFINISHED}"
-        await self._run(lambda: self._write(unfinished, self._root / name, pieces))
+        await self._run(lambda: self._write(self._path(name), pieces))
         return ""  # times change when a disk is copied, or a FAT disk moves to another time zone
 
-    def _write(self, unfinished: Path, path: Path, pieces: Sequence[bytes]) -> None:
-        self._make_folder(path.parent)
-        try:
-            descriptor = open_file(unfinished, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o666)
+    def _write(self, path: Sequence[str], pieces: Sequence[bytes]) -> None:
+        with self._opened(path[:-1], create=True) as folder:
+            unfinished, descriptor = self._create_unfinished(path, folder)
             try:
-                write_at(descriptor, 0, pieces)
-                sync_file(descriptor)
-            finally:
-                os.close(descriptor)
-            replace_file(unfinished, path)
-        except OSError:
-            with suppress(OSError):
-                remove_file(unfinished)
-            raise
-        sync_folder(path.parent)
+                try:
+                    write_at(descriptor, 0, pieces)
+                    sync_file(descriptor)
+                finally:
+                    os.close(descriptor)
+                rename(unfinished, path[-1], folder=folder, replace=True)
+            except OSError as error:
+                with suppress(OSError):
+                    remove(unfinished, folder=folder)
+                if error.errno == errno.EISDIR:
+                    raise _in_the_way(path, "a folder, where capsa needs a file") from None
+                raise
+            sync_open_folder(folder)
 
-    def _make_folder(self, folder: Path) -> None:
-        if folder != self._root and not folder.is_dir():
-            self._make_folder(folder.parent)
-            folder.mkdir(exist_ok=True)
-            sync_folder(folder.parent)
+    def _create_unfinished(self, path: Sequence[str], folder: int) -> tuple[str, int]:
+        """Create a new file. One that exists is never used: it may be a hard link to a file outside the target."""
+        for number in islice(self._numbers, _UNFINISHED_TRIES):
+            name = f"{path[-1]}.{os.getpid()}-{number}{UNFINISHED}"
+            with suppress(FileExistsError):
+                return name, open_file(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, follow=False, folder=folder)
+        raise _in_the_way([*path[:-1], name], "one of many unfinished files")
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
-        def read() -> tuple[bytes, ObjectInfo]:
-            with open(
-                self._root / name, "rb", opener=lambda path, _: retry_while_held(lambda: open_file(path))
-            ) as file:
-                size = os.fstat(file.fileno()).st_size
-                file.seek(start)
-                return file.read(max(0, min(stop, size) - start)), ObjectInfo(name, size, "")
+        def read() -> tuple[bytes, ObjectInfo] | None:
+            found = self._unless_missing(lambda: self._read(self._path(name), start, stop))
+            return found and (found[0], ObjectInfo(name, found[1], ""))
 
-        return await self._run(lambda: self._unless_missing(read))
+        def read_or_blame_medium() -> tuple[bytes, ObjectInfo] | None:
+            try:
+                return read()
+            except OSError as error:
+                if not self._is_media_error(error):
+                    raise
+            try:  # the disk may have been away for a moment, and be back by now
+                return read()
+            except OSError as error:
+                if self._is_media_error(error):
+                    raise UnreadableError(f"The target has a file that cannot be read: {error.strerror}.") from None
+                raise
+
+        return await self._run(read_or_blame_medium)
+
+    def _read(self, path: Sequence[str], start: int, stop: int, *, uncached: bool = False) -> tuple[bytes, int] | None:
+        """Return a range of a file, and the file's size; None if it is not a regular file."""
+        with self._opened(path[:-1]) as folder:
+            descriptor = retry_while_held(lambda: open_regular_file(path[-1], folder=folder))
+        if descriptor is None:
+            return None
+        try:
+            size = os.fstat(descriptor).st_size
+            if uncached:
+                forget_cached(descriptor, start, stop)
+            return read_at(descriptor, start, min(stop, size) - start) if start < min(stop, size) else b"", size
+        finally:
+            os.close(descriptor)
+
+    def _is_media_error(self, error: OSError) -> bool:
+        """Whether an error concerns only the bytes that were read.
+
+        An unplugged disk and a share that has timed out report the same errors as a bad sector. So it is a media error
+        only if the disk still delivers one of the small files that every target has, and not from the system's cache.
+        """
+        if may_be_media_error(error):
+            for path in (DESCRIPTOR.split("/"), DESCRIPTOR_COPY.split("/"), self._path(README_NAME)):
+                with suppress(OSError):
+                    if (found := self._read(path, 0, DESCRIPTOR_SIZE_MAX, uncached=True)) and found[0]:
+                        return True
+        return False
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
         def scan() -> list[ObjectInfo]:
-            with os.scandir(self._root / folder) as entries:
-                files = {f"{folder}/{entry.name}": entry for entry in entries if entry.is_file()}
-            found = []
-            for name in sorted(name for name in files if name > after):
-                with suppress(FileNotFoundError):  # it was renamed meanwhile
-                    found.append(ObjectInfo(name, files[name].stat().st_size, ""))
-                if len(found) == self.page_size:
-                    break
-            return found
+            with self._opened(self._path(folder)) as opened:
+                entries = {f"{folder}/{name}": entry for name, entry in list_folder(opened).items()}
+                sizes = ((name, self._size_of(entries[name])) for name in sorted(entries) if name > after)
+                files = (ObjectInfo(name, size, "") for name, size in sizes if size is not None)
+                return list(islice(files, self.page_size))
 
         return await self._run(lambda: self._unless_missing(scan)) or []
 
+    def _size_of(self, entry: Entry) -> int | None:
+        """Return the size of a regular file, or None for anything else."""
+        try:
+            status = entry.stat(follow_symlinks=False)
+        except FileNotFoundError:  # it was renamed meanwhile
+            return None
+        except OSError as error:
+            if self._is_media_error(error):
+                return 0  # one unreadable inode must not hide the other files
+            raise
+        return status.st_size if stat.S_ISREG(status.st_mode) else None
+
     async def delete(self, name: str) -> None:
-        await self._run(lambda: self._unless_missing(lambda: remove_file(self._root / name)))
+        def delete() -> None:
+            *parents, last = self._path(name)
+            with self._opened(parents) as folder:
+                if stat.S_ISREG(read_status(last, follow=False, folder=folder).st_mode):
+                    remove(last, folder=folder)
+
+        await self._run(lambda: self._unless_missing(delete))
 
     def _unless_missing(self, job: Callable[[], R]) -> R | None:
         """Return None if a file or folder does not exist, although the target is there."""
         try:
             return job()
         except (FileNotFoundError, NotADirectoryError):
-            if not self._root.is_dir():
-                raise
-            return None
+            is_linked = not self._root and (self._place / FOLDER).is_symlink()  # its disk may be unplugged
+            with self._opened([FOLDER] if is_linked else self._root):
+                return None
 
     async def _run(self, job: Callable[[], R]) -> R:
         if not self._threads.acquire(blocking=False):
@@ -131,6 +226,28 @@ class DirectoryBucket:
                 self._threads.release()
 
         return await in_own_thread(explained)
+
+
+def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
+    """Open the last name of a path in its open parent, unless it is a link."""
+    try:
+        return open_folder(path[-1], follow=False, folder=parent)
+    except OSError as error:
+        if error.errno in (errno.ELOOP, errno.ENOTDIR):
+            raise _in_the_way(path, "a link or a file, where capsa needs a folder") from None
+        if error.errno != errno.ENOENT or not create:
+            raise
+    with suppress(FileExistsError):
+        make_folder(path[-1], folder=parent)
+    sync_open_folder(parent)
+    return _open_subfolder(path, parent, create=False)
+
+
+def _in_the_way(path: Sequence[str], what: str) -> BucketRefusedError:
+    return BucketRefusedError(
+        f"The target cannot be used: {'/'.join(path)} is {what}.",
+        f"Remove it, or put back what was there. capsa follows no links inside the folder {FOLDER}.",
+    )
 
 
 async def in_own_thread(job: Callable[[], R]) -> R:
@@ -173,4 +290,4 @@ def _explain(error: OSError) -> CapsaError:
             return BucketRefusedError("Another program is using a file of the target.", HELD_HINT)
         case errno.ENOENT | errno.ENOTDIR | errno.ENODEV | errno.ENXIO | errno.ENOTCONN | errno.ESTALE:
             return AbsentError()
-    return BucketRefusedError(f"The target failed: {error.strerror}.", "Check its disk and its cable.")
+    return BucketRefusedError(f"The target failed: {error.strerror or error}.", "Check its disk and its cable.")

@@ -6,6 +6,7 @@ and `flush` before it counts on what it wrote. Index, table and spool are in a f
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final
@@ -15,9 +16,11 @@ import apsw
 from capsa.core.bucket.budget import Budget
 from capsa.core.bucket.objects import SEGMENT_SIZE
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import BlockId, NodeId, OwnerId
+from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
+from capsa.errors import NotFoundError
 from capsa.runtime import Clock, Entropy, Workers, flat_task_group
-from capsa.stores.bucket.base import FOLDER, Bucket
+from capsa.stores.bucket.base import FOLDER, Bucket, BucketError, fresh
+from capsa.stores.bucket.listing import Listing
 from capsa.stores.bucket.spool import SPOOL
 from capsa.stores.bucket.store import BucketStore
 from capsa.stores.bucket.table import TABLE_NAME
@@ -84,6 +87,9 @@ def remove_local_files(disk: Disk) -> None:
 class TargetStore(BucketStore):
     """Without `predecessors`, it only reads, and so may be the store of any computer.
 
+    A block counts as damaged, and as missing, as soon as a read finds its bytes wrong, cut off, deleted or unreadable,
+    and until it is written again or reads well. A failed request never makes a block count as damaged.
+
     An index that is rebuilt begins the bin's period again (`capsa.stores.tables.doubts`). If the last index was sound,
     `doubted_at` is its `StoreStats.recovered`, and the period goes on as it did there.
     """
@@ -122,10 +128,18 @@ class TargetStore(BucketStore):
         )
         self.reserve = Reserve(disk, f"{FOLDER}/reserve", _RESERVE_SIZE)
         self._doubted_at = doubted_at
+        self._unlisted_objects: Sequence[str] = ()
+        """The objects that the last listing could not take in, because requests for them failed."""
+        self._listing_error = BucketError("")
 
     @property
     def is_read_only(self) -> bool:
         return self._read_only
+
+    @property
+    def skipped_objects(self) -> set[str]:
+        """Return the names of the objects that were found damaged or could not be read, since the store was opened."""
+        return {*self._context.damaged_objects, *self._unlisted_objects}
 
     async def _is_ours(self, node: str) -> bool:
         return self._read_only or await super()._is_ours(node)
@@ -136,7 +150,33 @@ class TargetStore(BucketStore):
 
     async def open(self) -> None:
         await super().open()
-        self._inspection.patience_s = 0.0  # a process may not live until the next try
+        self._inspection.patience_s = math.inf
+
+    def _listed(self, listing: Listing) -> None:
+        super()._listed(listing)
+        self._unlisted_objects, self._listing_error = listing.unreadable, listing.error
+
+    async def compare(self) -> None:
+        """As `BucketStore.compare`. A writer raises if an object was left out: it would take its blocks for lost."""
+        await super().compare()
+        if not self._read_only:
+            self.check_fully_listed()
+
+    def check_fully_listed(self) -> None:
+        """Raise `BucketError` if the last listing left out an object because a request for it failed."""
+        if self._unlisted_objects:
+            raise fresh(self._listing_error)
+
+    async def get(self, block: BlockId) -> Buffer:
+        """As `BlockStore.get`. A damaged block is read again, because this may be its only copy."""
+        is_damaged = await self._read(self._reading.index.damaged_among, [block])
+        if is_damaged and (data := await self._inspection.reread(block)) is not None:
+            return data
+        try:
+            return await super().get(block)
+        except NotFoundError:
+            self.check_fully_listed()  # an object that was left out may have it
+            raise
 
     async def run(self) -> None:
         async with flat_task_group() as group:
@@ -167,5 +207,8 @@ class TargetStore(BucketStore):
         await self._lease.hold()
 
     async def give_up_unreadable(self) -> None:
-        """Try once more to read the objects that failed, and count the blocks of those that fail again as damaged."""
-        await self._inspection.check_suspects()
+        """End a scrub: check the objects that it had to leave out, and raise if a request for one fails again.
+
+        Only the blocks with wrong or unreadable bytes are given up.
+        """
+        await self._inspection.check_failed()

@@ -76,6 +76,10 @@ _WHICH: Final = (
     "\nDoes this computer replace a lost one? The lost computer is revoked permanently, and this one takes over its "
     "folders.\n"
 )
+_INCOMPLETE: Final = "The recovery is incomplete. 'capsa verify' names what is missing; you can restore the rest."
+_MAYBE_INCOMPLETE: Final = (
+    "The recovery is incomplete, so your newest files may be missing. You can restore the files that 'capsa ls' lists."
+)
 _NUMBER: Final = "Type its number, or press Enter for none: "
 
 
@@ -158,7 +162,7 @@ async def _recover(
             for key in sorted(await find_backed_up(connection) - resumable):
                 screen.say(safe_line(f"To restore {key}: capsa restore {quote(key)} -o restored"))
     if not home.complete:
-        screen.warn("The recovery is incomplete. 'capsa verify' names what is missing; you can restore the rest.")
+        screen.warn(_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE)
         return Exit.INTEGRITY
     screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
     return Exit.DONE
