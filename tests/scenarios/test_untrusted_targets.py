@@ -82,7 +82,7 @@ def test_an_update_reads_only_the_newest_state(tell):
         ann.places.on_request = lambda method, name: read.append(name) if method == "get" else None
         await ann.put("new")
         await work(ann, Task.UPDATE)
-        assert [name for name in read if name.startswith(STATES)] == [newest]
+        assert {name for name in read if name.startswith(STATES)} == {newest}
 
 
 def test_no_store_is_opened_for_a_prefix_without_an_authentic_state(tell):

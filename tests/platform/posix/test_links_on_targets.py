@@ -6,6 +6,8 @@ import os
 
 import pytest
 
+from capsa.api.targets.addresses import is_on_same_disk
+from capsa.core.control.targets import TargetAddress
 from capsa.platform import files
 from capsa.stores.bucket.base import BucketRefusedError
 from capsa.stores.targets.directory import AbsentError, DirectoryBucket
@@ -74,3 +76,11 @@ async def test_the_target_folder_itself_may_be_a_link_and_is_absent_if_that_lead
     (tmp_path / "disk").mkdir()
     await bucket.put(f"{ROOT}/a", [b"x"])
     assert (tmp_path / "disk" / "id" / "a").read_bytes() == b"x"
+
+
+async def test_the_disk_of_a_target_is_that_of_its_folder(tmp_path, documents, monkeypatch):
+    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: "usb" in path.resolve().parts)
+    (usb := tmp_path / "usb").mkdir()
+    assert not await is_on_same_disk(TargetAddress(bytes(usb)), documents)
+    (usb / "capsa-target").symlink_to(tmp_path)
+    assert await is_on_same_disk(TargetAddress(bytes(usb)), documents)

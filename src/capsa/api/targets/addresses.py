@@ -131,9 +131,16 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
 
 
 async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:
-    """Whether a target would be lost together with a path; False if that cannot be found out."""
+    """Whether a target would be lost together with a path; False if that cannot be found out.
+
+    The folder `capsa-target` decides once it exists, because it may be a link or a mount point.
+    """
+
+    def compare() -> bool:
+        place = Path(os.fsdecode(address.location))
+        return disk_of(place / FOLDER if os.path.lexists(place / FOLDER) else place) == disk_of(path)
+
     with suppress(OSError, TimeoutError):
         async with asyncio.timeout(_ANSWER_SECONDS):
-            folder = Path(os.fsdecode(address.location))
-            return not address.is_bucket and await in_own_thread(lambda: disk_of(folder) == disk_of(path))
+            return not address.is_bucket and await in_own_thread(compare)
     return False
