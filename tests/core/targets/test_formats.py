@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.encoding import encode
+from capsa.core.encoding import encode, without_added
 from capsa.core.keys import OwnerKeys
 from capsa.core.store.collection import ripe_before
 from capsa.core.targets.deletion import outdated_states
@@ -38,7 +38,14 @@ def test_a_state_is_frozen():
 
 def test_the_omitted_claims_of_a_state_are_frozen_and_a_reason_for_a_new_one():
     state = replace(STATE, omitted=(OmittedClaims(b"p" * 32, (b"c" * 16,)),))
-    assert encode(state).endswith(bytes.fromhex("90 91 92 c420" + "70" * 32 + "91 c410" + "63" * 16))
+    assert encode(without_added(state, 1)).endswith(bytes.fromhex("90 91 92 c420" + "70" * 32 + "91 c410" + "63" * 16))
+    assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
+    assert state.digest != STATE.digest
+
+
+def test_the_acknowledged_losses_of_a_state_are_frozen_and_a_reason_for_a_new_one():
+    state = replace(STATE, acknowledged=(b"h" * 32,))
+    assert encode(state).endswith(bytes.fromhex("90 90 91 c420" + "68" * 32))
     assert open_state(seal_state(state, KEY, NAME, bytes(12)), KEY, NAME) == state
     assert state.digest != STATE.digest
 

@@ -50,6 +50,8 @@ class TargetState(Struct, frozen=True, array_like=True):
     """The members that may have further claim parts of revoked computers, which the target then lacks."""
     omitted: tuple[OmittedClaims, ...] = ()
     """The claims whose missing blocks do not make their parts `incomplete`. Every update decides this again."""
+    acknowledged: tuple[bytes, ...] = ()
+    """The digests of the heads of revoked computers whose lost catalogs the owner has acknowledged on this computer."""
 
     def __repr__(self) -> str:
         return f"TargetState(heads={len(self.heads)})"
@@ -63,7 +65,7 @@ class TargetState(Struct, frozen=True, array_like=True):
     def digest(self) -> bytes:
         """Return a hash of what is a reason for a new state. Node records change too often for that."""
         reasons = (self.statements, self.heads, self.secrets, self.parts, self.incomplete, *self.unasked, *self.omitted)
-        return blake3(encode(reasons)).digest(16)
+        return blake3(encode((*reasons, *self.acknowledged))).digest(16)
 
 
 def state_key(keys: OwnerKeys) -> bytes:
@@ -73,7 +75,7 @@ def state_key(keys: OwnerKeys) -> bytes:
 
 def seal_state(state: TargetState, key: bytes, name: StateName, nonce: bytes) -> bytes:
     """Return the bytes to store under a name; `nonce` is random."""
-    fields = min(without_added(state, 1), without_added(state, 2), key=len)
+    fields = min((without_added(state, count) for count in (1, 2, 3)), key=len)
     return nonce + AESGCM(key).encrypt(nonce, encode(fields), _associated(name))
 
 

@@ -94,6 +94,8 @@ class TargetRecovery(Component):
         progress.skipped.update(map(str, listing.rejected_newer))
         progress.may_lack_newer = bool(listing.rejected_newer)
         for prefix, states in listing.authentic.items():
+            if states.newest:  # not in `take_in`: a stolen computer must not silence the one that updates its prefix
+                await self._last_count.acknowledge(states.newest.state.acknowledged)
             async with site.using(prefix) as store:
                 await store.compare()
                 heads += await self._take_in(site, store, states, progress)
