@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from capsa.platform.durable_files import sync_open_folder
+from capsa.platform.durable_files import replace_file_in, sync_open_folder
 from capsa.platform.files import open_file, open_folder, open_regular_file
 from capsa.platform.machine.drives import may_be_media_error
 
@@ -44,7 +44,15 @@ def test_only_a_regular_file_is_opened_as_one(tmp_path):
         assert open_regular_file("folder", folder=folder) is None
         with pytest.raises(FileNotFoundError):
             open_regular_file("missing", folder=folder)
+
+
+def test_a_file_replaces_another_in_an_open_folder(tmp_path):
+    for name in ("old", "new"):
+        (tmp_path / name).write_text(name)
+    with closing(open_folder(tmp_path)) as folder:
+        replace_file_in("old", "new", folder=folder, folder_path=tmp_path)
         sync_open_folder(folder)
+    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"new": "old"}
 
 
 def test_only_errors_of_the_medium_may_be_media_errors():

@@ -220,6 +220,17 @@ def replace_file(old: Path, new: Path) -> None:
         old.replace(new)
 
 
+def replace_file_in(old: str, new: str, *, folder: int, folder_path: Path) -> None:
+    """As `replace_file`, for two names in an open folder.
+
+    Windows uses the folder's path instead, because SMB allows no rename that is relative to an open folder.
+    """
+    if sys.platform == "win32":
+        replace_file(folder_path / old, folder_path / new)
+    else:
+        os.rename(old, new, src_dir_fd=folder, dst_dir_fd=folder)
+
+
 def remove_file(path: Path, *, missing_ok: bool = False) -> None:
     """Remove a file, even a read-only one. Raises EBUSY as `retry_while_held`.
 

@@ -26,6 +26,7 @@ from capsa.errors import CapsaError, NoSpaceError
 from capsa.platform.durable_files import (
     forget_cached,
     read_at,
+    replace_file_in,
     retry_while_held,
     sync_file,
     sync_folder,
@@ -33,7 +34,7 @@ from capsa.platform.durable_files import (
     write_at,
 )
 from capsa.platform.files import long_path, open_file, open_folder, open_regular_file
-from capsa.platform.folders import Entry, list_folder, make_folder, remove, rename
+from capsa.platform.folders import Entry, list_folder, make_folder, remove
 from capsa.platform.machine.drives import is_drive_missing, may_be_media_error
 from capsa.platform.status import read_status
 from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnreadableError, silence
@@ -109,7 +110,7 @@ class DirectoryBucket:
                     sync_file(descriptor)
                 finally:
                     os.close(descriptor)
-                rename(unfinished, path[-1], folder=folder, replace=True)
+                replace_file_in(unfinished, path[-1], folder=folder, folder_path=self._place.joinpath(*path[:-1]))
             except OSError as error:
                 with suppress(OSError):
                     remove(unfinished, folder=folder)
