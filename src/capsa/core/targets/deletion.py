@@ -32,8 +32,8 @@ def find_never_listed(
     """Return the digests of the claim parts on a target that certainly no state has ever listed.
 
     `listed` has the parts of all `states` that the target still has, which are given with the oldest first. If thinning
-    has deleted a state, that state may have listed further parts. But an update stops listing a part only after the
-    part has left the home's store, so the parts that are still `at_home` are not among those.
+    has deleted a state, that state may have listed further parts. But an update lists every part that this computer
+    has signed and still has, so those parts, which are given as `at_home`, are not among them.
     """
     has_all_states = [state.number for state in states] == list(range(1, len(states) + 1))
     return {part for part in on_target if part not in listed and (has_all_states or part in at_home)}

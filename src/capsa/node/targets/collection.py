@@ -280,7 +280,9 @@ class TargetCollector(Component):
         async for name, state in states.oldest_first():
             names.append(name)
             listed.update(state.parts)
-        return find_never_listed(there, set(await self._storage.store.parts(self._config.owner)), listed, names)
+        parts = [await self._storage.readable_part(digest) for digest in there - listed]
+        at_home = {part.digest for part in parts if part is not None and part.home == self._config.node}
+        return find_never_listed(there, at_home, listed, names)
 
     async def _discard(self, site: Site, store: TargetStore, blocks: Sequence[BlockId], as_of: float) -> None:
         """Delete blocks that nothing on the target keeps `as_of` a Unix time, except those that this computer claims.

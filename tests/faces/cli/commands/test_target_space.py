@@ -1,0 +1,294 @@
+"""Space returns on a full target: after one period of its bin, or at once on request."""
+
+from __future__ import annotations
+
+import random
+import shutil
+import time
+
+import pytest
+from blake3 import blake3
+
+import capsa
+from capsa.api.runtime import SystemClock
+from capsa.errors import NoSpaceError
+from capsa.faces.cli.commands import bin as bin_command
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys import prompts
+from capsa.stores.targets.directory import DirectoryBucket
+from tests.faces.cli.commands.test_target import DAY, Ann, files_of, objects_of
+from tests.faces.cli.inprocess import run
+
+pytestmark = pytest.mark.full
+MB = 1_000_000
+EMPTY = ("bin", "empty", "--target", "usb")
+
+
+def read(folder):
+    return {path.relative_to(folder): blake3(data).hexdigest() for path, data in files_of(folder).items()}
+
+
+class Owner(Ann):
+    """Ann, with a clock that can be set, and a disk that can be made full."""
+
+    def __init__(self, folder, monkeypatch):
+        super().__init__(folder)
+        self.usb, self.day, self.capacity = self.disk("usb"), 0, None
+        write_file = DirectoryBucket.put
+
+        async def put_if_it_fits(bucket, name, parts):
+            if self.capacity is not None and self.used + sum(map(len, parts)) > self.capacity:
+                raise NoSpaceError("The target is full.")
+            return await write_file(bucket, name, parts)
+
+        monkeypatch.setattr(DirectoryBucket, "put", put_if_it_fits)
+        monkeypatch.setattr(SystemClock, "now", lambda clock: time.time() + self.day * DAY)
+        monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: "disks" in path.parts)
+
+    @property
+    def used(self):
+        return sum(path.stat().st_size for path in self.usb.rglob("*") if path.is_file())
+
+    @property
+    def stored(self):
+        return sum(path.stat().st_size for path in objects_of(self.usb))
+
+    def on(self, day, *words, code=0):
+        self.day = day
+        return self(*words, code=code)
+
+    def make(self, name, size):
+        (self.docs / name).write_bytes(random.Random(name).randbytes(size))
+
+    def fill_disk(self, *options):
+        """Back up a large file, and replace it on day 1 by another one, for which the disk has no space."""
+        self.make("large", 6 * MB)
+        self.backup("--to", self.usb, *options)
+        self.capacity, self.day = self.used + 1000, 1
+        (self.docs / "large").unlink()
+        self.make("new", 4 * MB)
+        return self.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+
+    def remove_large(self, *options):
+        """Back up a large file, and remove it from the folder and the snapshots."""
+        self.make("large", 6 * MB)
+        self.backup("--to", self.usb, *options)
+        (self.docs / "large").unlink()
+        self.backup("--keep-last", 1, "--meant")
+
+    def restored(self):
+        shutil.rmtree(out := self.folder / "out", ignore_errors=True)
+        self("restore", "docs", "-o", out)
+        return read(out / "docs")
+
+    def check_recovery(self):
+        self.recover(self.usb)
+        assert self.restored() == read(self.docs)
+
+
+@pytest.fixture
+def ann(tmp_path, monkeypatch):
+    return Owner(tmp_path, monkeypatch)
+
+
+# --- one period
+
+
+def test_a_full_disk_is_updated_one_period_after_it_has_learned_of_a_removal(ann):
+    ann.fill_disk()
+    ann("target", "sync", "--drop-removed", code=1)
+    ann.on(32, "target", "sync", code=1)
+    assert ann.on(33, "target", "sync").last["update"]["freed"] > 5 * MB
+    ann.check_recovery()
+
+
+def test_a_file_that_is_removed_soon_after_its_backup_leaves_the_disk_after_one_period(ann):
+    ann.make("large", 6 * MB)
+    ann.backup("--to", ann.usb)
+    (ann.docs / "large").unlink()
+    ann.on(1, "backup", ann.docs, "--keep-last", 1, "--meant")
+    ann.on(32, "target", "sync")
+    assert ann.stored > 6 * MB
+    ann.on(33, "target", "sync")
+    assert ann.stored < MB
+
+
+def test_the_period_goes_on_although_each_failed_update_rebuilds_the_index(ann):
+    """Two removals share an object, which can be compacted only after the second one's period."""
+    ann.make("small", 2 * MB)
+    ann.make("middle", 3 * MB)
+    ann.make("other", 2 * MB)
+    ann.backup("--to", ann.usb)
+    ann.capacity = ann.used + 1000
+    ann.make("new", 4 * MB)
+    for day, name in ((1, "small"), (11, "middle")):
+        (ann.docs / name).unlink()
+        ann.on(day, "backup", ann.docs, "--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+        ann("target", "sync", "--drop-removed", code=1)
+    for day in (32, 33, 34, 35, 42):
+        ann.on(day, "target", "sync", code=1)
+    ann.on(43, "target", "sync")
+    ann.check_recovery()
+
+
+# --- data that no state has listed
+
+
+@pytest.mark.parametrize("is_first", [True, False], ids=["the first backup", "a later backup"])
+def test_a_removed_file_that_never_fitted_goes_at_once(ann, is_first):
+    if not is_first:
+        ann.backup("--to", ann.usb)
+    ann.capacity = 50 * MB
+    ann.make("a video", 55 * MB)
+    ann.make("thesis", 20 * MB)
+    ann.backup("--to", ann.usb, code=1)
+    (ann.docs / "a video").unlink()
+    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann("target", "sync", "--drop-removed")
+    ann.check_recovery()
+
+
+def test_dropping_keeps_what_a_state_has_listed_for_the_period_of_the_bin(ann):
+    ann.remove_large("--local-copy", "no")
+    ann("target", "sync", "--check")
+    for day in (1, 2):  # these thin out the states that list the file
+        ann.make(f"note {day}", 10)
+        ann.on(day, "backup", ann.docs)
+    ann.capacity = ann.used + 1000
+    ann.make("new", 4 * MB)
+    ann.backup(code=Exit.FEWER_COPIES)
+    ann("target", "sync", "--drop-removed", code=1)
+    assert ann.stored > 6 * MB
+
+
+# --- emptying
+
+
+@pytest.mark.parametrize("local_copy", ["yes", "no"])
+def test_emptying_frees_a_full_disk_now(ann, local_copy):
+    assert "capsa bin empty --target usb" in ann.fill_disk("--local-copy", local_copy).stderr
+    emptied = ann(*EMPTY, "--yes").last
+    assert emptied["bytes"] > 6 * MB and not emptied["full"]
+    assert (emptied["names"], emptied["dropped_names"]) == (["docs/large"], ["docs/large"])
+    assert emptied["only_there"] == (local_copy == "no")
+    assert ann("status").last["health"] == "ok"
+    assert ann(*EMPTY, "--yes").last["files"] == 0
+    ann.check_recovery()
+
+
+def test_without_a_yes_the_loss_is_named_and_nothing_is_written(ann, monkeypatch):
+    ann.remove_large()
+    before, questions = files_of(ann.usb), []
+    assert "docs/large" in ann(*EMPTY, code=Exit.REFUSED).stderr
+
+    async def answer(question, workers, instead):
+        questions.append(question)
+        return len(questions) > 1
+
+    for module in (bin_command, prompts):
+        monkeypatch.setattr(module, "somebody_is_there", lambda: True)
+    monkeypatch.setattr(prompts, "ask_whether", answer)
+    ann(*EMPTY, code=Exit.REFUSED)
+    assert "docs/large" in questions[0] and "6.0 MB" in questions[0]
+    assert files_of(ann.usb) == before
+    ann(*EMPTY)
+    assert ann.stored < MB
+
+
+def test_a_program_previews_and_empties(ann):
+    ann.remove_large()
+    with capsa.Client(ann.home) as client:
+        assert client.empty_target_trash("usb", preview=True).names == ("docs/large",)
+        assert ann.stored > 6 * MB
+        assert client.empty_target_trash("usb").bytes > 6 * MB
+    assert ann.stored < MB
+
+
+def test_emptying_keeps_the_last_version_of_a_changed_file_whose_new_version_does_not_fit(ann):
+    ann.make("large", 3 * MB)
+    ann.backup("--to", ann.usb)
+    before, ann.capacity = read(ann.docs), ann.used + 1000
+    (ann.docs / "large").write_bytes(random.Random(1).randbytes(9 * MB))
+    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    assert ann(*EMPTY, "--yes", code=1).last["full"]
+    ann.recover(ann.usb)
+    assert ann.restored() == before
+
+
+def test_emptying_keeps_a_file_that_was_stored_again_and_is_only_in_the_bin_of_the_disk(ann):
+    ann.remove_large("--local-copy", "no")
+    ann("target", "sync", "--check")
+    ann.capacity = ann.used
+    ann.make("a new file", 9 * MB)
+    ann.make("large", 6 * MB)
+    ann.backup(code=Exit.FEWER_COPIES)
+    ann(*EMPTY, "--yes", code=1)
+    assert ann.restored() == read(ann.docs)
+
+
+def test_emptying_is_neither_done_nor_suggested_during_a_mass_change(ann):
+    for number in range(60):
+        ann.make(f"photo {number}", 50_000)
+    ann.backup("--to", ann.usb)
+    ann.capacity = ann.used + 1000
+    for number in range(60):
+        (ann.docs / f"photo {number}").write_bytes(random.Random(number).randbytes(100_000))
+    said = [ann.backup(code=Exit.FEWER_COPIES), ann("target", "sync", code=1), ann("status")]
+    assert all("bin empty" not in f"{one.stderr} {one.documents}" for one in said)
+    assert "mass change" in ann(*EMPTY, "--yes", code=Exit.REFUSED).stderr
+
+
+def test_nothing_is_emptied_while_this_computer_lacks_data(ann):
+    ann.remove_large()
+    ann.make("unsaved", 2 * MB)
+    plug = ann.unplug(ann.usb)
+    ann.backup(code=Exit.FEWER_COPIES)
+    segment = max(ann.home.glob("store/segments/*"), key=lambda path: path.stat().st_size)
+    with segment.open("r+b") as file:
+        file.seek(7 * MB + MB // 2)
+        file.write(b"rot" * 10)
+    assert run(ann.home, "verify", "--deep").code
+    plug()
+    assert "lacks some of its data" in ann(*EMPTY, "--yes", code=Exit.REFUSED).stderr
+    assert ann.stored > 6 * MB
+
+
+def test_emptying_keeps_retained_data_while_no_other_clock_confirms_the_time(ann):
+    ann.backup("--to", ann.usb)
+    (path := ann.folder / "contract").write_bytes(random.Random(0).randbytes(3 * MB))
+    ann("put", path, "--retain", "1d", "--copies", 0)
+    ann("target", "sync")
+    ann.on(10, "rm", "contract")
+    assert ann(*EMPTY, "--yes").last["retained"] > 3 * MB
+    assert ann.stored > 3 * MB
+
+
+def test_emptying_leaves_the_data_of_another_computer(ann):
+    ann.remove_large()
+    ann.recover(ann.usb)
+    ann(*EMPTY, "--yes")
+    assert ann.stored > 6 * MB
+
+
+def test_an_absent_disk_cannot_be_emptied(ann):
+    ann.backup("--to", ann.usb)
+    ann.unplug(ann.usb)
+    assert "usb is not there" in ann(*EMPTY, "--yes", code=Exit.NOT_FOUND).stderr
+
+
+# --- recovery
+
+
+def test_a_recovery_from_a_full_disk_that_has_all_files_of_its_last_update_is_healthy(ann):
+    ann.fill_disk()
+    ann.recover(ann.usb)
+    assert ann("status").last["health"] == "ok"
+
+
+def test_the_replacement_of_a_lost_computer_can_free_its_full_disk(ann):
+    ann.fill_disk()
+    ann.recover(ann.usb, "--replaces", ann("status").last["node"])
+    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann("rm", "docs/large")
+    assert ann(*EMPTY, "--yes").last["bytes"] > 6 * MB
+    ann.check_recovery()
