@@ -189,7 +189,7 @@ def _check_fault(line: TargetLine) -> Finding | None:
         remedy = f"{run} 'capsa target sync' to fill it again."
     elif line.condition is Condition.DAMAGED:
         message = f"{line.name} has lost some of its data."
-        remedy = f"{run} 'capsa target sync --check'. Then back up, to store again what no other place has."
+        remedy = f"{run} 'capsa target sync'. Then back up, to store again what no other place has."
     elif line.condition is Condition.UNREADABLE:
         message, remedy = f"{line.name} cannot be read now.", "Run 'capsa target sync' for advice."
     else:
