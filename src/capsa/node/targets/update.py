@@ -232,6 +232,7 @@ class TargetUpdater(Component):
             await self._check_catalog(store, heads)
             await store.flush()
             state = self._state_with(heads, copy, unasked if unproven else ())
+            state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
             following = states.next_name(now, self._recorded_state(site))
             # A gap before the next number means that a later state is damaged or gone, so a new one must follow it.
             if not (name and newest and newest.digest == state.digest and following.number <= name.number + 1):

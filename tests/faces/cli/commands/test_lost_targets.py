@@ -350,6 +350,8 @@ def test_commands_name_a_lost_catalog_until_it_is_acknowledged(ann, ben):
         assert "lost_catalogs" not in ann("verify").last | ann("drill").last
         assert warning not in str(ann("status").last["reasons"])
         assert "has everything" in ann("target", "list").last["sentence"]
-        ann.recover(ann.usb, code=5)
+        ann("target", "sync")
     finally:
         stop_all([node])
+    assert warning not in str(ann.recover(ann.usb))
+    ann("restore", "note", "-o", ann.folder / "back")
