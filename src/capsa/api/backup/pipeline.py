@@ -73,6 +73,7 @@ async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: 
         if not policy.defers_errors:
             raise
         summary.left_undone = error.message
+    summary.warnings += tuple(deletions.notices)
     return summary
 
 
@@ -136,7 +137,7 @@ class _Ending(Struct):
         summary.late = await find_late_backup(connection, rule.key)
         if summary.snapshot:
             await forget_replaced(connection, self.snapshot.interims, summary.snapshot)
-            summary.forgotten = await apply_retention(connection, rule)
+            await apply_retention(connection, rule, summary)
         if summary.forgotten:
             await self.deletions.retry()
             self._note_deletions()

@@ -12,6 +12,7 @@ from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.copies.reconciliation import renew_for_targets
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
+from capsa.api.snapshots.late import refresh_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.api.targets.listing import ask_targets
@@ -89,6 +90,7 @@ async def sync_targets(
         connection, names, check=check, may_delete=may_delete, drop_removed=drop_removed, progress=progress
     )
     if done and connection.opened is not None:
+        await refresh_late_backups(connection)  # an update takes in the catalogs of replaced computers
         is_renewed = await _claim_inherited(connection, done)
         if await _join_fork(connection) or is_renewed:
             return [one.after(done) for one in await update_targets(connection, names, progress=progress)]

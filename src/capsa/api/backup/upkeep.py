@@ -8,16 +8,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
+from capsa.api.backup.order import BackupSummary
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.reconciliation import reconcile_if_due, release_claims
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
-from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.forget import UNREPLACED, SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
+from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
 
 
@@ -36,13 +38,18 @@ async def forget_replaced(connection: HomeConnection, old: Iterable[Snapshot | S
             await forget_snapshots(connection, SnapshotChoice([*ids, new.id]), KeepRules(last=1), with_versions=False)
 
 
-async def apply_retention(connection: HomeConnection, rule: FolderRule) -> int:
-    """Forget this computer's snapshots of a folder by its keep rules; return how many."""
+async def apply_retention(connection: HomeConnection, rule: FolderRule, summary: BackupSummary) -> None:
+    """Forget this computer's snapshots of a folder by its keep rules, and add the outcome to a summary."""
     if rule.forget:
         with suppress(CapsaError):
             choice = SnapshotChoice(folder=(rule.key,), own=True)
-            return len((await forget_snapshots(connection, choice, rule.forget)).forgotten)
-    return 0
+            result = await forget_snapshots(connection, choice, rule.forget)
+            summary.forgotten = len(result.forgotten)
+            if unreplaced := sum(UNREPLACED in reasons for _, reasons in result.judged):
+                summary.warnings += (
+                    f"The keep rules spare {count_of(unreplaced, 'older snapshot')} of {rule.key}, because data of the "
+                    "newer snapshots is damaged, or is only on a target that is absent.",
+                )
 
 
 async def collect_garbage(connection: HomeConnection, *, after_repair: bool) -> None:

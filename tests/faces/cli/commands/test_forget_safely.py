@@ -47,8 +47,9 @@ def test_a_file_that_was_stored_after_the_forgotten_snapshot_still_gets_one(ann)
     write(ann.docs, {"draft": "only stored"})
     run(ann.home, "put", "-r", str(ann.docs))
     (ann.docs / "draft").unlink()
-    last = ann.backup().last["snapshot"]["id"]
-    [extra] = set(listed(ann)) - {last}
+    done = ann.backup()
+    [extra] = set(listed(ann)) - {done.last["snapshot"]["id"]}
+    assert f"such as docs/draft, so the extra snapshot {extra}" in done.stderr
     assert ann.restored("--at", extra)["draft"] == "only stored"
 
 
@@ -86,6 +87,9 @@ def test_keep_rules_wait_only_for_data_that_is_on_the_unplugged_disk(ann):
         write(ann.docs, {"note": film(number)})
         last = back_up(ann, "--keep-last", 1, code=4)
     assert set(listed(ann)) == {first, last}
+    done = ann.backup("--keep-last", 1, code=4)
+    assert "spare 1 older snapshot of docs" in done.stderr
+    last = done.last["snapshot"]["id"]
     plug_in()
     ann("forget", "--keep-last", 1)
     assert listed(ann) == [last]

@@ -7,6 +7,7 @@ import shutil
 import msgspec
 import pytest
 
+from capsa.api.snapshots.late import check_late_backups
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.test_target import ann, days
 
@@ -126,6 +127,13 @@ def test_a_backup_that_turns_up_before_the_restore_is_not_late(ann):
     assert ann.restored() == read(ann.docs)
     work(ann, "new work")
     assert not named(ann, late)
+
+
+def test_adding_the_disk_notes_the_late_backup_for_a_status_with_locked_keys(ann):
+    office, late = lose_with_late_backups(ann)
+    replace(ann, "Ann", "new")
+    ann("target", "add", office)
+    assert late[0] in check_late_backups(ann.home)[0].message
 
 
 def test_the_note_of_release_0_4_still_tells_what_was_restored(ann):
