@@ -16,6 +16,7 @@ from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.locations import lacked_by_all
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.targets.layout import VERSION, Descriptor
+from capsa.core.targets.pacing import REST_SECONDS_MAX, next_rest
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, DiskError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
@@ -42,8 +43,6 @@ from capsa.stores.targets.directory import AbsentError
 
 LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
-_REST_SECONDS: Final = 600.0
-"""Between two updates that no command asked for, while a target stays where it is."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
 _FULL_HINT: Final = (
@@ -284,7 +283,9 @@ class TargetKeeper(Component, TaskOwner):
                     await self.collector.drop_unwritten(site)
             raise
         finally:
-            site.rests_until = loop_time() + _REST_SECONDS
+            site.rests_until = loop_time() + REST_SECONDS_MAX
+        if not (site.address.is_bucket or progress.lacking):
+            site.rests_until = loop_time() + site.rest_s
         site.has_read_error = False
         progress.is_collection_due = self.collector.is_due(site, progress)
         if progress.lacks_claims:  # a failure would tell the status that the files are not on it, but they may be
@@ -406,6 +407,7 @@ class TargetKeeper(Component, TaskOwner):
                 await site.locate()
             if loop_time() < site.rests_until or (await self.is_current(record) and not is_daily):
                 return
+            site.rest_s = next_rest(site.rest_s, loop_time() - site.rests_until)
             await self.work(Task.UPDATE, site.id, Progress())
             if is_daily and not site.address.is_bucket and await self.is_current(self.registry.get(site.id)):
                 await self._scrub(site)

@@ -18,6 +18,7 @@ from capsa.core.control.targets import TargetAddress
 from capsa.core.ids import BlockId, Buffer, NodeId, block_id
 from capsa.core.messages import LIST_MAX
 from capsa.core.targets.layout import FOLDER, Descriptor
+from capsa.core.targets.pacing import REST_SECONDS_MIN
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import concurrently, loop_time
@@ -90,6 +91,8 @@ class Site(Component):
         self.has_read_error = False
         self.rests_until = -math.inf
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
+        self.rest_s = REST_SECONDS_MIN
+        """For how long it rests after a complete update, if it is a disk."""
         self.evicted = 0
         """The bytes that were moved to it since its last update, which reports them as its own."""
         self.offered: dict[bytes, ReleaseNote] = {}
