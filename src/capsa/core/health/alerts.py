@@ -68,9 +68,13 @@ def trial_of(service: Service, computer: str) -> Alert:
 
 
 def is_all_well(verdict: Verdict, troubles: Troubles) -> bool:
-    """Whether to ping: the health status asks nothing of the owner, and no present problem has caused an alarm."""
+    """Whether to ping: the health status asks nothing of the owner, and no present problem has caused an alarm.
+
+    Backups that reach no other place are no success either. How long that may last is for the check's period to decide,
+    because it differs between a share and a disk in a drawer.
+    """
     is_lasting = any(trouble.told and problem in verdict.problems for problem, trouble in troubles.items())
-    return not (verdict.needs_owner or is_lasting)
+    return not (verdict.needs_owner or verdict.awaits_target or is_lasting)
 
 
 def judge_answer(service: Service, status: int, body: bytes) -> str:

@@ -16,7 +16,7 @@ from capsa.core.copies.grades import Grade
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_node
-from capsa.core.health.files import FileFacts, Safety, judge_files
+from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation, judge_files
 from capsa.core.health.lost_catalogs import LOST_CATALOG
 from capsa.core.health.sentences import describe_files
 
@@ -64,6 +64,8 @@ class Verdict(Struct, frozen=True):
     reasons: tuple[str, ...]
     problems: Mapping[Problem, str]
     findings: tuple[Finding, ...]
+    awaits_target: bool = False
+    """Whether recent changes stay on this computer alone until an absent or failing target is available again."""
 
     @property
     def needs_owner(self) -> bool:
@@ -107,7 +109,15 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     is_alone = not status.alive and bool(facts.files.others or not facts.files.targets)
     reasons = [*(["No other node answers."] if is_alone else []), *map(_in_full, wrong)]
     health = "alone" if is_alone else "degraded" if wrong else "ok"
-    return Verdict(safety, sentence, advice, health, tuple(reasons), problems, findings)
+    return Verdict(safety, sentence, advice, health, tuple(reasons), problems, findings, _awaits_target(files))
+
+
+def _awaits_target(files: FileJudgment) -> bool:
+    """Return `Verdict.awaits_target`. A target that is available gets the changes within minutes."""
+    lines = (place.line for place in files.places if place.is_independent)
+    return files.situation in (Situation.TARGETS_BEHIND, Situation.TARGETS_UNCHECKED) and not any(
+        line.is_current or (line.is_present and not (line.fault or line.failure)) for line in lines
+    )
 
 
 def _check_words(can_recover: bool | None) -> tuple[Finding, ...]:
