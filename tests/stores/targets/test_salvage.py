@@ -77,7 +77,7 @@ async def keep(store, number=1, sizes=(20_000,) * 10):
 
 async def check(store):
     await store.scrub(0, 10**9)
-    await store.give_up_unreadable()
+    await store.finish_scrub()
 
 
 @pytest.mark.parametrize("found_again_by", ["read", "check"])

@@ -31,7 +31,9 @@ from capsa.core.control.targets import (
 )
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.targets.layout import NAME_SIZE_MAX
+from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
+from capsa.core.text.quantities import count_of
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -101,6 +103,10 @@ class ImportedTarget(Struct, frozen=True):
     """In bytes."""
     left_out: int
     """How many further blocks it should hold, but has no space for."""
+    unreadable: int = 0
+    """How many further blocks it should hold, but found damaged or missing on the target."""
+    warnings: tuple[str, ...] = ()
+    """Sentences on the blocks and files of the target that could not be used. Without any, the target is intact."""
 
 
 async def add_target(
@@ -306,7 +312,10 @@ async def import_target(
 ) -> ImportedTarget:
     """Have the running node take the blocks that it should hold from another member's target, which is only read."""
     done = await run_task(connection, Task.IMPORT, address=await parse_address(place, service), progress=progress)
-    return ImportedTarget(done.copied, done.lacking)
+    warnings = describe_skipped(done, "the target")
+    if done.unreadable:
+        warnings.append(f"The target lacks {count_of(done.unreadable, 'block')} that this computer should hold.")
+    return ImportedTarget(done.copied, done.lacking, done.unreadable, tuple(warnings))
 
 
 async def run_task(

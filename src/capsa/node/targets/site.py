@@ -22,7 +22,7 @@ from capsa.core.targets.pacing import REST_SECONDS_MIN
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.runtime import concurrently, loop_time
-from capsa.stores.bucket.base import BucketRefusedError, UnreadableError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.directory import AbsentError
@@ -293,12 +293,21 @@ class Site(Component):
         return data
 
     async def _search(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
+        failure: BucketError | None = None
         for prefix in await self._searched_prefixes(own_prefix):
-            with suppress(NotFoundError, UnreadableError):  # a bad sector makes the store count the block as damaged
+            try:
                 async with self.using(prefix) as store:
                     if block_id(data := await store.get(block)) == block:
                         return data
                     await store.quarantine([block])  # the next update writes it again
+            except NotFoundError:  # also after a bad sector, which makes the store count the block as damaged
+                pass
+            except AbsentError:
+                raise
+            except BucketError as error:  # the store of another computer may have the block
+                failure = failure or error
+        if failure is not None:
+            raise failure
         return None
 
     async def _searched_prefixes(self, own_prefix: str | None) -> list[str]:
@@ -321,6 +330,8 @@ class Site(Component):
         for prefix in await self._searched_prefixes(own_prefix) if missing else ():
             async with self.using(prefix) as store:
                 missing = [block for some in batched(missing, LIST_MAX) for block in await store.missing(some)]
+                if missing:
+                    store.check_fully_listed()  # a failed request is no loss
             if not missing:
                 break
         return missing

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence, Set
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from functools import partial
 from typing import Final
 
@@ -40,6 +40,7 @@ from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blo
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
+from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.reserve import fill_reserve
 from capsa.stores.targets.states import AuthenticState, StateListing, States
 from capsa.stores.targets.store import TargetStore
@@ -571,7 +572,9 @@ class TargetUpdater(Component):
         while True:
             position = (await store.scrub(position, size or _SCRUB_SIZE)).position
             if not position or size is not None:
-                await store.give_up_unreadable()
+                # The daily portion must get past an object whose requests keep failing; a full check reports it.
+                with suppress(BucketError) if size is not None else nullcontext():
+                    await store.finish_scrub()
                 return position
             if store.outage is not None:
                 raise store.outage

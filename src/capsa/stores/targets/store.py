@@ -206,8 +206,8 @@ class TargetStore(BucketStore):
         await self._lease.renew()
         await self._lease.hold()
 
-    async def give_up_unreadable(self) -> None:
-        """End a scrub: check the objects that it had to leave out, and raise if a request for one fails again.
+    async def finish_scrub(self) -> None:
+        """Check the objects that a scrub had to leave out, and raise if a request for one fails again.
 
         Only the blocks with wrong or unreadable bytes are given up.
         """

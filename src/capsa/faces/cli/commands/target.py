@@ -182,4 +182,8 @@ async def _import(connection: HomeConnection, options: Namespace, screen: Screen
         screen.warn(
             f"There is no space for {count_of(done.left_out, 'further block')}: see 'capacity' and 'owner_limit'."
         )
+    for warning in done.warnings:
+        screen.warn(warning)
+    if done.warnings:
+        return Exit.INTEGRITY
     return Exit.FEWER_COPIES if done.left_out else None

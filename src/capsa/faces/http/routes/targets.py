@@ -14,7 +14,7 @@ from capsa.api.desktop.local_folders import mounted_disks, typed_folder
 from capsa.api.schedule.targets import find_removable
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.text.quantities import count_of, show_size
-from capsa.errors import BusyError, RefusedError
+from capsa.errors import BusyError, IntegrityError, RefusedError
 from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.target_jobs import TargetJob, TargetJobs
 
@@ -130,6 +130,8 @@ async def import_target(call: Call, body: TargetPlace) -> TargetJob:
                 f"{took} There is no space for {count_of(done.left_out, 'further block')}.",
                 "Give the others more space under Settings, and import the disk again.",
             )
+        if done.warnings:
+            raise IntegrityError(" ".join((took, *done.warnings)), "The owner's computer sends what is still missing.")
         return f"{took} The owner's computer sends only what is still missing."
 
     return _jobs_of(call).begin("", "import", work)
