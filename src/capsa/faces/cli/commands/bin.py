@@ -321,7 +321,7 @@ async def _empty_target(options: Namespace, screen: Screen) -> Exit | None:
             emptied = await empty_target_bin(connection, options.target, progress=progress)
     screen.document(asdict(emptied))
     name = safe_line(emptied.name)
-    if options.yes and (sentences := _name_target_files(emptied, "can no longer")):
+    if options.yes and (sentences := _name_target_files(emptied, is_done=True)):
         screen.note(paragraphs(sentences))
     screen.say(f"Deleted {show_size(emptied.bytes)} from {name}." if emptied.bytes else f"The bin of {name} was empty.")
     if emptied.retained:
@@ -339,19 +339,19 @@ def _target_losses(planned: EmptiedTargetBin) -> list[str]:
     return [
         f"This permanently deletes up to {show_size(planned.bytes)} from {name}: this computer's removed files, "
         "earlier versions and forgotten snapshots. 'capsa bin restore' cannot get them back from there.",
-        *_name_target_files(planned, "could no longer"),
+        *_name_target_files(planned, is_done=False),
     ]
 
 
-def _name_target_files(emptied: EmptiedTargetBin, no_longer: str) -> list[str]:
+def _name_target_files(emptied: EmptiedTargetBin, *, is_done: bool) -> list[str]:
     """Return the sentences that name the files which a target loses."""
     name, sentences = safe_line(emptied.name), []
     if emptied.files:
         files, among = count_of(emptied.files, "removed file"), _name_some(emptied.names, emptied.files)
-        sentences.append(f"{files} {no_longer} be restored from {name}: {among}.")
+        sentences.append(f"{'Deleted' if is_done else 'It deletes'} {files} from {name}: {among}.")
     if emptied.only_there:
-        sentences.append(f"This computer's bin lacks {emptied.only_there:,} of them.")
-    if emptied.dropped:
+        sentences.append(f"This computer's bin does not have {emptied.only_there:,} of these files.")
+    if emptied.dropped and (emptied.full or not is_done):
         sentences.append(
             f"That includes {count_of(emptied.dropped, 'file')} of the last backup on {name} that you have since "
             f"removed, or renamed and changed: {_name_some(emptied.dropped_names, emptied.dropped)}. "
