@@ -316,6 +316,7 @@ def test_the_replacement_of_two_computers_takes_in_what_a_newer_disk_has_of_both
     ann.backup()
     ann.recover(old, "--replaces", "Ann")
     ann("recover", "--replaces", "Bee")
+    ann.unplug(old)
     ann("target", "add", ann.usb)
     for _ in range(3):
         days(20)
