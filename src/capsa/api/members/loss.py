@@ -30,6 +30,7 @@ from capsa.core.control.claims import BinHolders
 from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
 from capsa.core.control.status import Holders
 from capsa.core.control.targets import TargetLine
+from capsa.core.copies.grades import Grade
 from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
@@ -110,7 +111,8 @@ async def _add_targets(
         version = left.copies.version
         if (replication := replications.get(version.claim)) is None:
             return left
-        copies = sum(line.id in replication.targets for line in targets)
+        is_safe_on_targets = bool(replication.has_enough_targets) and replication.grade is Grade.SAFE
+        copies = max(int(is_safe_on_targets), sum(line.id in replication.targets for line in targets))
         wanted = copies if replication.has_enough_targets else max(copies, left.copies.wanted)
         return Remains(VersionCopies(version, copies, wanted)) if copies else left
 

@@ -5,20 +5,26 @@ be missing or damaged there. It is an *independent* copy if it is not on the sam
 
 Targets never lower the number of copies that are wanted at members. While the network has no other node, one
 independent target is enough.
+
+So are several independent targets *together*. A second disk that was filled from the folders lacks the content of
+earlier snapshots that has left this computer for the first disk. A new computer gets these snapshots from both disks.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence, Set
-from typing import TypeAlias, TypeVar
+from functools import reduce
+from operator import and_
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.copies.grades import Grade, Replication, TargetShare
 
-Part = TypeVar("Part")
+TOGETHER: Final = ""
+"""In place of the id of a target: all independent targets together."""
 Gaps: TypeAlias = Mapping[str, int]
 """The targets that list one claim part, by their ids. Each has the blocks that do not count there, as bits by index."""
 
@@ -49,12 +55,21 @@ class TargetRule(Struct, frozen=True):
     replace_members: bool = False
     """Whether this computer has targets, and the network has no other node."""
 
+    @property
+    def may_combine(self) -> bool:
+        """Whether `TOGETHER` may be enough where no single target is."""
+        return self.replace_members and len(self.independent) > 1
+
+    def has_independent(self, targets: Sequence[str]) -> bool:
+        """Whether some targets would outlive the disk with the owner's files."""
+        return TOGETHER in targets or not self.independent.isdisjoint(targets)
+
     def is_enough(self, targets: Sequence[str], goal: int) -> bool:
         """Whether some targets are enough in place of `goal` copies at members.
 
         An owner who asks for no copies has not asked for an independent one, so any target will do.
         """
-        return not self.independent.isdisjoint(targets) or (bool(targets) and not goal)
+        return self.has_independent(targets) or (bool(targets) and not goal)
 
 
 def find_counting_targets(
@@ -64,12 +79,18 @@ def find_counting_targets(
     found: dict[bytes, tuple[str, ...]] = {}
     for span in spans:
         listing, bits = gaps.get(span.part, {}), span.bits
-        candidates = found.get(span.claim, rule.usable)
+        candidates = found.get(span.claim, (*rule.usable, TOGETHER))
         found[span.claim] = tuple(one for one in candidates if one in listing and not listing[one] & bits)
     return found
 
 
-def lacked_by_all(lacking: Mapping[str, Set[Part]], targets: Iterable[str]) -> set[Part] | None:
+def combine_gaps(gaps: Gaps, rule: TargetRule) -> int | None:
+    """Return the blocks of a part that count on no independent target; None if none of these lists the part."""
+    listed = [bits for target, bits in gaps.items() if target in rule.independent]
+    return reduce(and_, listed) if listed else None
+
+
+def lacked_by_all(lacking: Mapping[str, Set[bytes]], targets: Iterable[str]) -> set[bytes] | None:
     """Return the parts that each of some targets is `lacking`; None if there is no target, which lacks everything."""
     sets = [set(lacking[target]) for target in targets]
     return set.intersection(*sets) if sets else None
@@ -79,16 +100,17 @@ def grade_with_targets(at_nodes: Replication, targets: tuple[str, ...], rule: Ta
     """Return how a claim is kept in all places, given what the nodes have of it and the `targets` that count for it."""
     if not at_nodes.claimed or not (targets or rule.replace_members):
         return at_nodes
-    grade, is_only_on_targets = at_nodes.grade, bool(targets) and at_nodes.grade is Grade.LOST
+    single = tuple(one for one in targets if one != TOGETHER)
+    grade, is_only_on_targets = at_nodes.grade, bool(single) and at_nodes.grade is Grade.LOST
     if is_only_on_targets:
         grade = Grade.UNKNOWN  # it is not lost, but nothing has read it from the target since the nodes lost it
-    elif rule.replace_members and grade < Grade.UNKNOWN and not rule.independent.isdisjoint(targets):
+    elif rule.replace_members and grade < Grade.UNKNOWN and rule.has_independent(targets):
         grade = Grade.SAFE
     goal = at_nodes.goal - at_nodes.waived
     return replace(
         at_nodes,
         grade=grade,
-        targets=targets,
+        targets=single,
         is_only_on_targets=is_only_on_targets,
         has_enough_targets=rule.is_enough(targets, goal) if rule.replace_members else None,
     )

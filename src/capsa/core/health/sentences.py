@@ -176,6 +176,9 @@ class _Describer:
         independent = [place for place in self._judgment.places if place.is_independent]
         if complete := [place.line for place in independent if place.extent is Extent.EVERYTHING]:
             return f"{self._yours()} safe on {name_with_times(complete, self._now)}."
+        if current := [one.line for one in independent if one.extent is Extent.ALL_FILES and one.line.is_current]:
+            where = name_with_times(current, self._now)
+            return f"{self._yours()} safe on {where}. Some snapshots or earlier versions also need your other targets."
         return " ".join(
             (f"{self._yours()} safe, but no single target has everything.", *self._tell_independent_places())
         )

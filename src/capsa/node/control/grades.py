@@ -145,7 +145,7 @@ class GradeHandlers(Component):
             return g.TargetCoverage(), False
         locations = self._targets.locations
         lacking = await locations.find_lacking()
-        independent = locations.rule().independent.intersection(lacking)
+        independent = [target for target in lacking if locations.rule().has_independent([target])]
         coverage = await self._targets.find_coverage(lacking, wants_copies=wants_copies)
         return coverage, lacked_by_all(lacking, independent) == set()
 

@@ -24,11 +24,11 @@ _SPANS_OF_CLAIMS: Final = _SPANS.format("carray(?1) AS asked CROSS JOIN claims O
 _SPANS_OF_OPEN_PUTS: Final = _SPANS.format("puts CROSS JOIN claims ON claims.claim = puts.claim")
 _IS_IN_CATALOG: Final = "claim NOT IN (SELECT claim FROM puts) AND claim NOT IN (SELECT claim FROM stale)"
 _UNLISTED: Final = f"""
-SELECT number FROM parts WHERE NOT EXISTS (SELECT 1 FROM target_parts WHERE part = digest AND target = ?)
+SELECT digest FROM parts WHERE NOT EXISTS (SELECT 1 FROM target_parts WHERE part = digest AND target = ?)
     AND EXISTS (SELECT 1 FROM claims WHERE claims.part = number AND {_IS_IN_CATALOG})
 """
 _WITH_GAPS: Final = f"""
-SELECT number, gaps, first, blocks FROM target_parts CROSS JOIN parts ON digest = target_parts.part
+SELECT digest, gaps, first, blocks FROM target_parts CROSS JOIN parts ON digest = target_parts.part
     CROSS JOIN claims ON claims.part = number WHERE target = ? AND gaps <> x'' AND {_IS_IN_CATALOG}
 """
 
@@ -63,16 +63,16 @@ class TargetParts:
             "DELETE FROM target_parts WHERE part = ? AND target = ?", [(one, target) for one in unlisted]
         )
 
-    def lacking(self, target: str) -> set[int]:
-        """Return the numbers of the counted parts with a claim for which a target does not count.
+    def lacking(self, target: str) -> set[bytes]:
+        """Return the digests of the counted parts with a claim for which a target does not count.
 
         Claims of unfinished puts, and those that wait to be released, are left out: the catalog does not name them.
         """
-        found = {cast(int, number) for (number,) in self.database.rows(_UNLISTED, target)}
+        found = set(self.database.blobs(_UNLISTED, target))
         for row in self.database.rows(_WITH_GAPS, target):
-            number, gaps, first, blocks = cast("tuple[int, bytes, int, int]", row)
+            digest, gaps, first, blocks = cast("tuple[bytes, bytes, int, int]", row)
             if unpack_bits(gaps) >> first & (1 << blocks) - 1:
-                found.add(number)
+                found.add(digest)
         return found
 
     # --- where claims are in their parts

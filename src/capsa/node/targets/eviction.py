@@ -136,7 +136,7 @@ class LocalCopyEviction(Component):
 
     async def _rely_for(self, claims: Sequence[bytes]) -> None:
         having = await self._locations.find_targets(claims)
-        on_targets = [claim for claim in claims if having.get(claim)]
+        on_targets = [claim for claim in claims if not self._registry.records.keys().isdisjoint(having.get(claim, ()))]
         lost = set(on_targets) - await self._find_on_nodes(on_targets)
         for digest in await self._on_disk(self._state.copies.parts_with, sorted(lost)):
             if (part := await self._storage.readable_part(digest)) is None:

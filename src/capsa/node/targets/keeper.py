@@ -199,7 +199,7 @@ class TargetKeeper(Component, TaskOwner):
         kept = await self._last_count.recall()
         return record.discoveries != kept.discoveries or await self._last_count.lacks_claims()
 
-    async def find_coverage(self, lacking: Mapping[str, Set[int | bytes]], *, wants_copies: bool) -> TargetCoverage:
+    async def find_coverage(self, lacking: Mapping[str, Set[bytes]], *, wants_copies: bool) -> TargetCoverage:
         """Return what the targets have, given the parts that each is `lacking` and whether a claim `wants_copies`."""
         rule, records = self.locations.rule(), self.registry.records
         current = [target for target in lacking if target in records and await self.is_current(records[target])]

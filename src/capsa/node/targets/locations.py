@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -18,7 +18,14 @@ from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.control.targets import Condition, DeviceMark
 from capsa.core.copies.grades import Grade
 from capsa.core.copies.holder_status import bits_of, indexes_of
-from capsa.core.copies.locations import ClaimSpan, TargetRule, find_counting_targets
+from capsa.core.copies.locations import (
+    TOGETHER,
+    ClaimSpan,
+    TargetRule,
+    combine_gaps,
+    find_counting_targets,
+    lacked_by_all,
+)
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.targets.layout import parse_state_name
@@ -71,23 +78,40 @@ class TargetLocations(Component):
         spans = await self._on_disk(self._rows.spans, claims)
         counted = {span.claim for span in spans}
         spans += await self._census.spans([claim for claim in claims if claim not in counted])
-        return find_counting_targets(spans, await self._on_disk(self._rows.of_parts, {one.part for one in spans}), rule)
+        return find_counting_targets(spans, await self._find_gaps_of({one.part for one in spans}, rule), rule)
 
-    async def find_lacking(self) -> dict[str, set[int | bytes]]:
-        """Return, for each usable target, the parts with a claim for which it does not count.
+    async def find_lacking(self) -> dict[str, set[bytes]]:
+        """Return, for each usable target, the digests of the parts with a claim for which it does not count.
 
-        A part whose copies are counted here is given by its number, and a watched one by its digest. Watched parts
-        with lost blocks are left out, since no target can get these.
+        Watched parts with lost blocks are left out, since no target can get these.
         """
-        if not (usable := self.rule().usable):
+        if not (rule := self.rule()).usable:
             return {}
         lost = {fault.part for fault in self._census.faults() if fault.grade >= Grade.UNKNOWN}
         watched = {part: bits for part, bits in self._census.claimed_blocks().items() if part not in lost}
-        gaps, lacking = await self._on_disk(self._rows.of_parts, watched), dict[str, set[int | bytes]]()
-        for target in usable:
-            lacking[target] = {*await self._on_disk(self._rows.lacking, target)}
+        gaps, lacking = await self._on_disk(self._rows.of_parts, watched), dict[str, set[bytes]]()
+        for target in rule.usable:
+            lacking[target] = await self._on_disk(self._rows.lacking, target)
             lacking[target].update(part for part, bits in watched.items() if gaps.get(part, {}).get(target, -1) & bits)
+        if rule.may_combine and (parts := lacked_by_all(lacking, rule.independent)):
+            gaps = await self._find_gaps_of(parts, rule)
+            lacking[TOGETHER] = {part for part in parts if gaps.get(part, {}).get(TOGETHER) != 0}
         return lacking
+
+    async def _find_gaps_of(self, digests: Collection[bytes], rule: TargetRule) -> dict[bytes, dict[str, int]]:
+        """Return the rows of some parts; where the rule allows it, also what the targets lack `TOGETHER`."""
+        rows = await self._on_disk(self._rows.of_parts, digests)
+        records = self._registry.records.values()
+        intact = rule.independent.intersection(one.id for one in records if one.listing and not one.listing.fault)
+        for digest, gaps in rows.items() if rule.may_combine else ():
+            if (combined := combine_gaps(gaps, rule)) and (part := await self._storage.readable_part(digest)):
+                # A target may have a block under an earlier claim, in place of the local copy.
+                places = await self._storage.tier.places.find(part.ids)
+                held = (at for at, block in enumerate(part.ids) if not intact.isdisjoint(places.get(block, ())))
+                combined &= ~bits_of(held)
+            if combined is not None:
+                gaps[TOGETHER] = combined
+        return rows
 
     async def parts_with_gaps(self, target: str) -> set[bytes]:
         """Return the digests of the listed parts that have a block which does not count on a target."""
