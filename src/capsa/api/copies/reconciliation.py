@@ -48,11 +48,18 @@ async def verify_and_count(
     """Do as `verify_copies`, and correct the health status if that differs from what was found.
 
     The targets that are present are checked and updated first, `deep` by reading all of them. While the network has no
-    other node, damaged local blocks are restored from them at once: the health status would call these lost.
+    other node, damaged local blocks are restored from them at once: the health status would call these lost. Needed
+    data whose claim was released is then claimed again, too, as is necessary after a recovery from a full target.
     """
     targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
     repair = (await ask_coverage(connection)).replace_members
     report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
+    may_renew = repair and report.missing and not as_key(key)
+    if may_renew and (await glance_at_summary(connection.link)).suspects_loss:
+        report.renewed = await renew_claims(connection)
+    if report.renewed:
+        targets = [one.after(targets) for one in await update_targets(connection)]
+        report.update(await verify_copies(connection, repair=True))
     if not as_key(key):
         report.lost_catalogs = await find_lost_catalogs(connection)
     has_found_fault = report.missing or report.damaged_snapshots or report.lost_catalogs

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 from blake3 import blake3
@@ -292,3 +293,14 @@ def test_the_replacement_of_a_lost_computer_can_free_its_full_disk(ann):
     ann("rm", "docs/large")
     assert ann(*EMPTY, "--yes").last["bytes"] > 6 * MB
     ann.check_recovery()
+
+
+def test_verifying_takes_back_what_a_full_disk_had_given_up_but_still_has_in_its_bin(ann):
+    ann.fill_disk()
+    ann("target", "sync", "--drop-removed", code=1)
+    ann.recover(ann.usb, "--replaces", ann("status").last["node"], code=Exit.INTEGRITY)
+    ann.capacity = None
+    assert "capsa verify" in ann("status").last["files"]["advice"]
+    assert ann("verify").last["renewed"]
+    assert "capsa verify" not in ann("status").last["files"]["advice"]
+    assert Path("large") in ann.restored()
