@@ -93,8 +93,10 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
 
     def was_searched(line: TargetLine) -> bool:
         has_lost_data = line.condition in (Condition.DAMAGED, Condition.EMPTIED)
+        # An update by this computer has recorded all that the target has. A recovery alone does not search its bin.
+        is_known = line.is_current and line.listed is not None and line.updated >= line.added
         return line.is_present and bool(
-            line.failure or has_lost_data or (line.is_current and line.lacks_other_computers)
+            line.failure or has_lost_data or is_known or (line.is_current and line.lacks_other_computers)
         )
 
     return [

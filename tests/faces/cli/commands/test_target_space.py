@@ -304,3 +304,14 @@ def test_verifying_takes_back_what_a_full_disk_had_given_up_but_still_has_in_its
     assert ann("verify").last["renewed"]
     assert "capsa verify" not in ann("status").last["files"]["advice"]
     assert Path("large") in ann.restored()
+
+
+def test_after_verifying_the_status_calls_lost_what_a_full_disk_has_deleted(ann):
+    ann.fill_disk()
+    ann.make("huge", 12 * MB)
+    ann.backup("--meant", code=Exit.FEWER_COPIES)
+    ann(*EMPTY, "--yes", code=1)
+    ann.recover(ann.usb, "--replaces", ann("status").last["node"], code=Exit.INTEGRITY)
+    ann.capacity = None
+    ann("verify", code=Exit.INTEGRITY)
+    assert ann("status").last["files"]["safety"] == "lost", ann("status").last["files"]
