@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from pathlib import PureWindowsPath
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
@@ -50,7 +49,7 @@ class RecordedTarget(Struct, frozen=True, array_like=True):
         address = line.address
         location = address.location.decode(errors="replace")
         if _WINDOWS_PATH.match(location):
-            path = PureWindowsPath(location).as_posix()
+            path = location.replace("\\", "/")
             location = path if path.startswith("/") else f"/{path}"
         texts = (line.name, location, address.endpoint, address.region)
         return cls(line.id, *("".join(one if one.isprintable() else "?" for one in text) for text in texts))
@@ -63,7 +62,7 @@ class RecordedTarget(Struct, frozen=True, array_like=True):
     def typed_location(self) -> str:
         """Return the location as it is typed on the system that it is from."""
         match = _RECORDED_WINDOWS_PATH.fullmatch(self.location)
-        return str(PureWindowsPath(match[1] or match[2])) if match else self.location
+        return (match[1] or match[2]).replace("/", "\\") if match else self.location
 
     @property
     def is_of_unknown_kind(self) -> bool:
