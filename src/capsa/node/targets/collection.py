@@ -107,6 +107,12 @@ class TargetCollector(Component):
             return "this computer lacks some of its data"
         return ""
 
+    async def _has_all_parts(self, store: TargetStore, states: States) -> bool:
+        """Whether a target has lost no claim part. The blocks of a lost part seem unclaimed, and may be needed."""
+        newest = states.newest and states.newest.state
+        listed = set(newest.parts).difference(newest.incomplete) if newest else set()
+        return not await store.lost_parts() and listed.issubset(await store.parts(self._config.owner))
+
     async def _is_clock_confirmed(self) -> bool:
         await self._clocks.ask()
         return self._clocks.allowance(self._clock.now()) is Allowance.ALL
@@ -203,26 +209,26 @@ class TargetCollector(Component):
         the bin if compaction has moved the block's release, and it finds deleted blocks again in the objects that were
         not compacted yet. On a target that stays full, the bin's period would start again and again.
         """
-        before = None
+        before, now = None, self._clock.now()
         with suppress(CapsaError):  # the spool must be dropped in any case
             async with self._updater.writing(site, compare=False) as (store, _, _):
                 before = await self._find_unclaimed(store, retained=True)
         await site.drop_unwritten()
         if before is None or max(len(before.binned), len(before.waiting)) >= _BLOCKS_MAX:
             return
-        async with self._updater.writing(site, compare=False) as (store, _, _):
+        async with self._updater.writing(site, compare=False) as (store, _, states):
             await store.settle_pending()
-            now, doubted_until = self._clock.now(), (await store.stats()).recovered + PENDING_SECONDS
-            by_time, deleted = defaultdict[int, list[BlockId]](list), list[BlockId]()
+            by_time, doubted_at = defaultdict[int, list[BlockId]](list), (await store.stats()).recovered
             for block in await self._find_unneeded(await store.collectable(now, limit=_BLOCKS_MAX)):
                 if block in before.binned:
-                    by_time[max(before.binned[block], doubted_until)].append(block)
-                elif block not in before.waiting:
-                    deleted.append(block)
+                    by_time[max(before.binned[block], doubted_at + PENDING_SECONDS)].append(block)
             for since, blocks in by_time.items():
                 with suppress(RefusedError):  # then their period starts with the next collection
                     await store.bin(blocks, since)
-            await self._discard(site, store, deleted, now)
+            if await self._has_all_parts(store, states):
+                unclaimed = await store.collectable(now, retained=False, limit=_BLOCKS_MAX)
+                deleted = (block for block in unclaimed if block not in before.binned and block not in before.waiting)
+                await self._discard(site, store, await self._find_unneeded(deleted), now)
 
     # --- deleting
 
@@ -260,17 +266,13 @@ class TargetCollector(Component):
             await self._delete_unused_prefixes(site, prefix, ripe)
 
     async def _find_early(self, store: TargetStore, states: States, *, only_unlisted: bool) -> list[BlockId]:
-        """Return the unclaimed blocks that were never retained, or only those of them that no state has ever listed.
-
-        While the target has lost a claim part, nothing is returned: its blocks seem unclaimed, and may be needed.
-        """
-        there = set(await store.parts(self._config.owner))
-        newest = states.newest and states.newest.state
-        if await store.lost_parts() or (newest and not there.issuperset(set(newest.parts) - set(newest.incomplete))):
+        """Return the unclaimed blocks that were never retained, or only those of them that no state has ever listed."""
+        if not await self._has_all_parts(store, states):
             return []
         unclaimed = await self._find_unclaimed(store, retained=False)
         blocks = {*unclaimed.binned, *unclaimed.waiting}
         if only_unlisted:
+            there = set(await store.parts(self._config.owner))
             for digest in there - await self._find_never_listed(there, states):
                 blocks.difference_update(self._storage.parse_part(await store.part(digest)).ids)
         return await self._find_unneeded(sorted(blocks))

@@ -132,6 +132,18 @@ def test_the_period_goes_on_although_each_failed_update_rebuilds_the_index(ann):
     ann.check_recovery()
 
 
+def test_a_full_disk_that_has_lost_a_claim_part_does_not_delete_its_blocks_at_once(ann):
+    ann.make("large", 20 * MB)
+    ann.backup("--to", ann.usb)
+    first, second = objects_of(ann.usb)[:2]
+    second.unlink()  # the part is stored after its blocks
+    ann.capacity = ann.used
+    (ann.docs / "large").write_bytes(random.Random(1).randbytes(9 * MB))
+    ann.on(10, "backup", ann.docs, "--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann("target", "sync", "--drop-removed", code=1)
+    assert first.exists()
+
+
 # --- data that no state has listed
 
 
