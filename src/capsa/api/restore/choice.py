@@ -164,8 +164,8 @@ def describe_diverged(key: str, snapshot: Snapshot) -> str:
     """Say what a result of `find_diverged` means."""
     name = snapshot.id[:ID_SHOWN]
     return (
-        f"Another computer's snapshot of {show_moment(snapshot.created.timestamp())} ({name}) may have newer files, "
-        f"which are not restored. To get them, run: capsa restore {quote(key)} --at {name} -o DIR"
+        f"The snapshot of {show_moment(snapshot.created.timestamp())} ({name}) is from a different computer than the "
+        f"restored one, and may have newer files. To get them, run: capsa restore {quote(key)} --at {name} -o DIR"
     )
 
 

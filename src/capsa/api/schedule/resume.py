@@ -197,7 +197,8 @@ async def _plan_restore(
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     for other in await find_diverged(connection, snapshot or backup.snapshots[0]) if backup.snapshots else ():
-        notes.append(describe_diverged(key, Snapshot.of(other)))
+        if other.maker != connection.home.node:  # the files of its own backups are on this computer already
+            notes.append(describe_diverged(key, Snapshot.of(other)))
     passed = [
         one for one in await find_unreadable(connection) if backup.snapshots and is_after(one, backup.snapshots[0])
     ]
