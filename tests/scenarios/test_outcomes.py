@@ -11,7 +11,7 @@ import pytest
 from capsa.api.files import put
 from capsa.api.view.drive import DriveView
 from capsa.api.view.top_folders import change_rules
-from capsa.client.commit.recorder import NoHolderError
+from capsa.client.commit.holders import NoHolderError
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
 from capsa.core.claims import make_release

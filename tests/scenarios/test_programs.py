@@ -14,7 +14,8 @@ from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import LIFETIME_SECONDS, NoUploadError, Uploads
-from capsa.client.commit.recorder import CatalogTransaction, NoHolderError
+from capsa.client.commit.holders import NoHolderError
+from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import PLAIN_BUFFERS, IntakeRoom
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels

@@ -27,7 +27,7 @@ from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, 
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
-from capsa.client.commit.recorder import NoHolderError, is_alone
+from capsa.client.commit.holders import NoHolderError, is_alone
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
 from capsa.client.scan.sources import StreamSource

@@ -22,7 +22,8 @@ from capsa.client.bin.listing import removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import VERSIONS_MAX, Change, ChangeSet, ClashError
-from capsa.client.commit.recorder import CatalogTransaction, NoHolderError, is_alone
+from capsa.client.commit.holders import is_alone, update_target
+from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import Observer
 from capsa.client.scan.jobs import PutOptions, check_put_key, ignore_progress
 from capsa.core.access import DeniedError, Right
@@ -277,7 +278,7 @@ class DriveView:
         kept = [one.copies async for one in carried if one.unchanged]
         if kept and not is_folder:  # the target has these bytes, and nothing was recorded
             if is_alone(kept[0].wanted - 1, kept[0].durable):
-                raise NoHolderError(target)
+                await update_target(sight.connection.link, target)
             if there is not None and source.version is not None:
                 await self.describe(there, source.version.mtime_ns, properties_of(source))
             if steps_aside:

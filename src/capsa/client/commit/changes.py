@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, NoHolderError, Recorder, is_alone
+from capsa.client.commit.holders import NoHolderError, is_alone, require_target
+from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, Recorder
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
 from capsa.core.catalog.lookup import KeyStatus
@@ -45,8 +46,8 @@ class Arrival(Struct):
 class Change(Struct, frozen=True):
     """A change of one key: `decide` sees it as it is when no other command can write, and may refuse by raising.
 
-    If it `has_condition`, it is refused while the catalog has gaps. A version that `needs_holder` fails unless another
-    node has its blocks and its name, or it wants no copies.
+    If it `has_condition`, it is refused while the catalog has gaps. A version that `needs_holder` fails unless a
+    holder has its blocks and its name, or it wants no copies.
     """
 
     key: str
@@ -57,8 +58,14 @@ class Change(Struct, frozen=True):
 
     @property
     def is_promised(self) -> bool:
-        """Whether it must not be visible before another node has it."""
+        """Whether it must not be visible before a holder has it."""
         return self.needs_holder and self.arrival is not None and self.arrival.entry.copies > 0
+
+    @property
+    def needs_target(self) -> bool:
+        """Whether it needs a holder, and no other node has taken its blocks."""
+        arrival = self.arrival
+        return self.needs_holder and arrival is not None and is_alone(arrival.entry.copies, arrival.claim.durable)
 
 
 class Changed(Struct, frozen=True):
@@ -98,17 +105,19 @@ class ChangeSet:
                 return self._tried, None
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.key in self._tried]
-            needs_holder = any(change.is_promised for change in accepted)
             spread = await transaction.publish(
-                cargo=cargo(accepted), more_follow=more_follow, needs_holder=needs_holder
+                cargo=cargo(accepted),
+                more_follow=more_follow,
+                needs_holder=any(change.is_promised for change in accepted),
+                needs_target=any(change.needs_target for change in accepted),
             )
             return self._tried, spread
 
         try:
             changed, spread = await self._recorder.transact(record)
-        except NoHolderError:  # the other changes, such as removals, get a head of their own
+        except NoHolderError as refusal:  # the other changes, such as removals, get a head of their own
             promised = (change.key for change in self._changes if change.is_promised and change.key in self._tried)
-            self.refused |= {key: NoHolderError(key) for key in promised}
+            self.refused |= {key: refusal.for_key(key) for key in promised}
             self._tried = {}
             changed, spread = await self._recorder.transact(record)
         if spread is None:
@@ -124,13 +133,15 @@ class ChangeSet:
     async def _add_all(
         self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, KeyStatus]
     ) -> dict[str, Changed]:
+        no_holder = await self._find_no_holder(changes)
         changed, files, emptied, now = {}, set[str](), set[str](), self._recorder.clock.now()
         for change in changes:
             status = statuses[change.key]
             if status.above is None and (above := next((one for one in folders_of(change.key) if one in files), None)):
                 status = replace(status, above=above)
             try:
-                changed[change.key] = one = _add(transaction, change, _decide(transaction, change, status, now), status)
+                edit = _decide(transaction, change, status, now, no_holder)
+                changed[change.key] = one = _add(transaction, change, edit, status)
             except CapsaError as error:
                 self.refused[change.key] = error
                 continue
@@ -142,6 +153,15 @@ class ChangeSet:
         await forget_folders(transaction, folders, emptied, now)
         return changed
 
+    async def _find_no_holder(self, changes: Sequence[Change]) -> NoHolderError | None:
+        """Return why the changes that need a target are refused; None if there are none, or a target is there."""
+        try:
+            if key := next((change.key for change in changes if change.needs_target), None):
+                await require_target(self._recorder.link, key)
+        except NoHolderError as error:
+            return error
+        return None
+
 
 async def _look_up(contents: Contents, changes: Sequence[Change]) -> dict[str, KeyStatus]:
     """Return the status of each key. What lies above and below is read only if a version may come to light."""
@@ -150,13 +170,17 @@ async def _look_up(contents: Contents, changes: Sequence[Change]) -> dict[str, K
     return {key: KeyStatus(view) for key, view in views.items()} | statuses
 
 
-def _decide(transaction: CatalogTransaction, change: Change, status: KeyStatus, now: float) -> Edit:
+def _decide(
+    transaction: CatalogTransaction, change: Change, status: KeyStatus, now: float, no_holder: NoHolderError | None
+) -> Edit:
     """Return what a change does, or raise why it is refused."""
     before, view = transaction.before, status.view
     if change.has_condition:
         before.check_whole(CONDITION_UNKNOWN)
     edit = change.decide(view)
-    if change.needs_holder and change.arrival and is_alone(change.arrival.entry.copies, change.arrival.claim.durable):
+    if change.needs_target and no_holder:
+        raise no_holder.for_key(change.key)
+    if change.needs_target and edit.has_already:  # no head would follow, and so no target would be updated
         raise NoHolderError(change.key)
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
     if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):

@@ -15,6 +15,7 @@ from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read
 from capsa.client.claim.signer import Block, OpenClaim, Signer, keep_small
 from capsa.client.commit import forks
 from capsa.client.commit.folds import TakenOver, fewer, take_over
+from capsa.client.commit.holders import NoHolderError, is_alone, require_target
 from capsa.client.commit.salvage import Salvage
 from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.link import HomeLink
@@ -96,18 +97,6 @@ class HeadSpread(Struct, frozen=True):
 
     known_by: int
     withheld: bool
-
-
-class NoHolderError(UnreachableError):
-    """No other node has a new file, or its name."""
-
-    def __init__(self, key: str) -> None:
-        super().__init__(f"No other computer accepted {key}: they are offline or full.", "'capsa status' says which.")
-
-
-def is_alone(others_wanted: int, durable: int) -> bool:
-    """Whether a file that wants copies on other nodes would be lost with this computer; `durable` counts its own."""
-    return others_wanted > 0 and durable < 2
 
 
 class Cargo(Protocol):
@@ -328,6 +317,7 @@ class CatalogTransaction:
         cargo: Cargo | None = None,
         more_follow: bool = False,
         needs_holder: bool = False,
+        needs_target: bool = False,
     ) -> HeadSpread | None:
         """Publish the new head, unless it has no entries. The claims of its versions then count as recorded.
 
@@ -337,7 +327,8 @@ class CatalogTransaction:
 
         Raises `IncompleteError` if the catalog has gaps and an entry removes something, unless this is only `renewing`
         what this device wrote itself. If it `needs_holder` and the owner wants copies, the catalog changes only once
-        another node has the head and its new pages; otherwise `NoHolderError` is raised.
+        a holder has the head and its new pages (`capsa.client.commit.holders`); otherwise `NoHolderError` is raised.
+        If it `needs_target`, because no other node has some of its files, that holder must be a target.
         """
         if not self.entries:
             return None
@@ -352,8 +343,10 @@ class CatalogTransaction:
         # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
         await self._recorder.retire(self._retired)
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
-        needs_holder = needs_holder and self._recorder.owner.copies > 0
-        return await self._publish(shares, records, cargo=cargo, more_follow=more_follow, needs_holder=needs_holder)
+        needs_holder = needs_target or (needs_holder and self._recorder.owner.copies > 0)
+        return await self._publish(
+            shares, records, cargo=cargo, more_follow=more_follow, needs_holder=needs_holder, needs_target=needs_target
+        )
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.
@@ -389,15 +382,20 @@ class CatalogTransaction:
         cargo: Cargo | None = None,
         more_follow: bool = False,
         needs_holder: bool = False,
+        needs_target: bool = False,
     ) -> HeadSpread:
         recorder, owner, entries, superseded = self._recorder, self._recorder.owner, self.entries, self._superseded
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
         written = [*records.written, *update.pages]
         copies = await self._recorder.store_pages(written, may_use_reserve=may_use_reserve, cargo=cargo)
-        if needs_holder and is_alone(owner.copies, copies):
-            await recorder.release([page.claim for page in written])
-            raise NoHolderError(entries[0].key)
+        if needs_holder and not needs_target and is_alone(owner.copies, copies):
+            try:
+                await require_target(recorder.link, entries[0].key)
+            except NoHolderError:
+                await recorder.release([page.claim for page in written])
+                raise
+            needs_target = True
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(self.ended)
         if complete:  # else others may fall back to an earlier head
@@ -419,6 +417,7 @@ class CatalogTransaction:
             replaced=tuple(replaced),
             folds=tuple(folds),
             needs_holder=needs_holder,
+            needs_target=needs_target,
         )
         published = await self._hand_over(publish)
         recorder.link.on_recorded(owner.keys)
@@ -436,8 +435,12 @@ class CatalogTransaction:
             if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError):
                 raise
             await self._recorder.supersede()
-            raise (NoHolderError(self.entries[0].key) if isinstance(error, UnreachableError) else error) from None
-        if request.needs_holder and not published.members:  # a node of an older capsa still runs, and offers no head
+            if not isinstance(error, UnreachableError):
+                raise
+            reason = error.message if request.needs_target else ""
+            raise NoHolderError(self.entries[0].key, reason, error.hint) from None
+        # A node of an older capsa, which offers no head, may still be running.
+        if request.needs_holder and not request.needs_target and not published.members:
             raise NoHolderError(self.entries[0].key)
         return published
 

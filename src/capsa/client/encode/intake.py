@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
 from capsa.client.commit.changes import Arrival
-from capsa.client.commit.recorder import NoHolderError
+from capsa.client.commit.holders import stage_on_target
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
@@ -204,7 +204,7 @@ class Intake:
         return self._arrival(folder_root(metadata, self._room.shape))
 
     async def file(self, content: Content, mtime_ns: int) -> Arrival:
-        """Return a file with this content; `NoHolderError` if it wants copies, and no other node takes its chunks.
+        """Return a file with this content; `NoHolderError` if it wants copies, and no holder takes its chunks.
 
         The blocks of a very large one are claimed.
         """
@@ -222,7 +222,7 @@ class Intake:
         assert arrival.root is not None
         await keep_small(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
         if not await self._signer.stage([claim]):
-            raise NoHolderError(to.key)
+            await stage_on_target(self._link, to.key, claim)
         if len(claim.unsigned) >= PART_BLOCKS_MAX:  # now, so that the writes of others do not wait for it
             await self._signer.commit_all([claim])
         return replace(arrival, root=None)

@@ -19,7 +19,8 @@ from capsa.client.claim.journal import Journal
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
 from capsa.client.commit.changes import CONDITION_UNKNOWN, Arrival
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, NoHolderError, Recorder, is_alone
+from capsa.client.commit.holders import is_alone, require_target
+from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, Recorder
 from capsa.client.copies.counts import ask_copies
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.files.blocks import BlockInfo, blocks_of
@@ -227,8 +228,8 @@ class Mover:
             try:
                 await self._write_roots(route, carried)
                 await self._claim(route, carried)
-                if route.needs_holder and any(is_alone(one.new.copies, one.claim.durable) for one in carried):
-                    raise NoHolderError(route.target)
+                if _needs_target(route, carried):
+                    await require_target(self._link, route.target)
                 return steps, carried, await self._record(route, steps, carried, expected, make_way), whole
             except CapsaError as error:
                 await self._recorder.signer.give_up(claims)
@@ -415,7 +416,10 @@ class Mover:
                 transaction.add_version(one.new)
             if route.move:
                 await self._end_sources(transaction, route, steps, carried)
-            return await transaction.publish(needs_holder=route.needs_holder and any(one.new.copies for one in carried))
+            return await transaction.publish(
+                needs_holder=route.needs_holder and any(one.new.copies for one in carried),
+                needs_target=_needs_target(route, carried),
+            )
 
         published = await self._recorder.transact(record)
         return None if published is None else published.known_by
@@ -479,6 +483,11 @@ async def _first_views(contents: Contents, ranges: Sequence[KeyRange], limit: in
 def _has_something(route: Route, view: KeyView) -> bool:
     """Whether a key has something to carry. A hidden one stays where it is, unless a version of it is asked for."""
     return bool(view.current or view.metadata or (route.version and view.versions))
+
+
+def _needs_target(route: Route, carried: Sequence[_Carried]) -> bool:
+    """Whether a route needs a holder, and no other node has taken the claim of one of its versions."""
+    return route.needs_holder and any(is_alone(one.new.copies, one.claim.durable) for one in carried)
 
 
 def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:

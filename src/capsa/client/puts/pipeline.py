@@ -18,7 +18,7 @@ from capsa.client.changes.detector import ChangeDetector, FileStatus, What
 from capsa.client.changes.plan import BatchPlan, PutRules
 from capsa.client.claim.journal import SeenFile
 from capsa.client.commit.changes import Change
-from capsa.client.commit.recorder import NoHolderError
+from capsa.client.commit.holders import NoHolderError
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.pack_writer import PackWriter
 from capsa.client.encode.roots import RootReader

@@ -20,6 +20,7 @@ from capsa.core.control import (
     packs,
     status,
     target_bins,
+    target_writes,
     targets,
     visits,
 )
@@ -361,6 +362,7 @@ class PublishHead(Message, frozen=True, array_like=True):
     another member has the head, so that no newest head names what they end; the only node of a network does not wait.
     `folds` says what the head took over from catalogs of the owner's other devices. A head that `needs_holder` is sent
     first, and kept only if a member confirms it (`capsa.node.members.offers`); otherwise the reply is an error.
+    If it also `needs_target`, it is offered to the independent targets instead (`capsa.node.targets.writes`).
     """
 
     code = 117
@@ -372,6 +374,7 @@ class PublishHead(Message, frozen=True, array_like=True):
     replaced: PageClaims = ()
     folds: Annotated[tuple[Fold, ...], Meta(max_length=FOLDS_MAX)] = ()
     needs_holder: bool = False
+    needs_target: bool = False
 
 
 class HeadPublished(Message, frozen=True, array_like=True):
@@ -615,6 +618,7 @@ _REPLIES: Replies = {
     catalog.FetchFromTarget: Got,
     catalog.EndDrill: Done,
     target_bins.DescribeTargetBin: target_bins.TargetBin,
+    target_writes.HoldOnTarget: target_writes.HeldOnTarget,
     targets.ListTargets: targets.Targets,
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,

@@ -4,6 +4,7 @@
 go. `removals` finds what other computers have removed from the catalog that goes to a target. `record` tells
 the owner's other computers which targets a computer uses. `skipped` words which of a target's files could not be used.
 `pacing` decides how often a node updates a target.
+`write_states` thins the states that the writes of programs leave.
 
 May use, of the packages beside it: `bucket`, `catalog`, `control`, `files`, `text`.
 """

@@ -13,6 +13,7 @@ from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, first_
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control import commands as c
+from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
 from capsa.core.gossip.sync import Learned, asking_back
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.statements import CHAIN_NAME
@@ -25,8 +26,11 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange
+from capsa.node.targets.keeper import TargetKeeper
+from capsa.node.targets.writes import NoTargetError
 
 _SEQUENCE = "head sequence"
+_TEXT_LENGTH_MAX: Final = 1024
 _HEADS_SIZE_MAX: Final = 256 * 1024
 """Bytes of heads in one answer, which may have an earlier one beside each, and claims: all below `BODY_SIZE_MAX`."""
 
@@ -65,8 +69,11 @@ class HeadLock:
 class CatalogHandlers(Component):
     """Answers the commands that read or publish heads."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
+    ) -> None:
         super().__init__(context)
+        self._writes = targets.writes if targets else None
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._fetcher = replication.fetcher
@@ -82,6 +89,7 @@ class CatalogHandlers(Component):
             c.TakeHeadLock: self._take_head_lock,
             c.FreeHeadLock: self._free_head_lock,
             c.PublishHead: self._publish_head,
+            HoldOnTarget: self._hold_on_target,
             TellChain: self._tell_chain,
             ChangeChain: self._change_chain,
             h.HearAll: self._hear_all,
@@ -134,7 +142,10 @@ class CatalogHandlers(Component):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
         self.publishing += 1
         try:
-            if message.needs_holder:
+            if message.needs_target:
+                await self._offer_to_targets(head, message)
+                told = await self._gossiper.spread(self._news_of(head))  # a member may have joined meanwhile
+            elif message.needs_holder:
                 told = await self._offer(head, message)
             else:
                 await self._keep(head, message)
@@ -163,6 +174,38 @@ class CatalogHandlers(Component):
             await self._offers.withdraw(request)
             raise
         return max(told, 1)
+
+    async def _offer_to_targets(self, head: Head, request: c.PublishHead) -> None:
+        """Have an independent target store a head and all that it names, and only then keep the head."""
+        if self._writes is None:
+            raise RefusedError("This node uses no targets.")
+        await self._offers.begin(request)
+        self._offers.to_targets = request
+        try:
+            await self._writes.hold_head(head, [*request.closes, *request.written])
+            await self._keep(head, request)
+        except CapsaError as error:
+            self._offers.to_targets = None
+            # A full target has no state with this head. If the claims waited, they would keep it full for days.
+            is_full = isinstance(error, NoTargetError) and error.is_full
+            await self._offers.withdraw(request, may_be_known=not is_full)
+            raise
+        finally:
+            if self._offers.to_targets is request:
+                self._offers.to_targets = None
+
+    async def _hold_on_target(self, session: Session, message: HoldOnTarget, payload: memoryview) -> Answer:
+        if self._writes is None or self._members.others():
+            return HeldOnTarget(is_held=False), ()
+        try:
+            if message.update:
+                await self._writes.hold_all()
+            else:
+                await self._writes.stage(ClaimId(message.claim), [BlockId(block) for block in message.ids])
+        except NoTargetError as error:
+            reason, hint = error.message[:_TEXT_LENGTH_MAX], error.hint[:_TEXT_LENGTH_MAX]
+            return HeldOnTarget(is_held=False, reason=reason, hint=hint), ()
+        return HeldOnTarget(is_held=True), ()
 
     async def _publish_undecided(self) -> None:
         """Publish a head whose offer was interrupted, if a member has confirmed it since."""

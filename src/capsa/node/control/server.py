@@ -10,6 +10,7 @@ from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
 from capsa.core.control.claims import Adopt, TakeBack
 from capsa.core.control.copies import Evict, Rescue
+from capsa.core.control.target_writes import HoldOnTarget
 from capsa.core.control.targets import AddTarget, ListHeldBack, ReleaseOnTarget, RemovalsCopied, WorkOnTarget
 from capsa.core.control.visits import FetchOnline
 from capsa.core.copies.offload import Offload
@@ -49,7 +50,7 @@ from capsa.node.targets.keeper import TargetKeeper
 _FOR_PUTS: Final = {c.Keep, c.Stage, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
 _FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
-_FOR_TARGETS: Final = {AddTarget, WorkOnTarget, RemovalsCopied, ListHeldBack, ReleaseOnTarget}
+_FOR_TARGETS: Final = {AddTarget, WorkOnTarget, RemovalsCopied, ListHeldBack, ReleaseOnTarget, HoldOnTarget}
 _CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE | _FOR_TARGETS
 """The requests that store, claim, release or name something for the owner."""
 
@@ -98,7 +99,7 @@ class CommandHandlers(Component):
         self._pacer = FetchPacer()
         self.was_asked_to_change = False
         """Whether a command has stored, claimed, released or named anything since the node started."""
-        self._catalog = CatalogHandlers(context, peers, replication)
+        self._catalog = CatalogHandlers(context, peers, replication, targets)
         self._puts = PutHandlers(context, peers, replication, maintenance, targets)
         self._departure = DepartureHandlers(context, peers, replication)
         self._targets = targets and TargetHandlers(context, targets)

@@ -10,6 +10,9 @@ the members get it first, and the home publishes it once one of them sends it ba
 
 Until an offered head is published, every transaction begins by *superseding* it: it signs the unchanged catalog with a
 higher number.
+
+A head that `needs_target` is offered to targets instead (`capsa.node.targets.writes`). If the node stops meanwhile, the
+head counts as withdrawn: the next update replaces the state that may have it.
 """
 
 from __future__ import annotations
@@ -43,6 +46,8 @@ class OfferedHeads(Component):
         self.undecided: PublishHead | None = None
         self.pages: tuple[bytes, ...] = ()
         """The claims of the pages that the last one wrote."""
+        self.to_targets: PublishHead | None = None
+        """The head that is on offer to targets now. Their updates write it in place of the published one."""
 
     async def open(self) -> None:
         """Recall the head that was on offer when the node stopped."""
@@ -54,15 +59,16 @@ class OfferedHeads(Component):
         await self._save_value(OFFER, offer := _Offer(request))
         self._watch(offer)
 
-    async def withdraw(self, request: PublishHead) -> None:
-        """Give up a head. Its claims wait for some days: the owner's other computers may have seen it."""
+    async def withdraw(self, request: PublishHead, *, may_be_known: bool = True) -> None:
+        """Give up a head. If it `may_be_known` to the owner's other computers, its claims wait for some days."""
         self._watch(offer := _Offer(request, is_withdrawn=True))
         await self._save_value(OFFER, offer)
-        await self._on_disk(self._state.claims.suspend, request.closes)
+        if may_be_known:
+            await self._on_disk(self._state.claims.suspend, request.closes)
 
     def _watch(self, offer: _Offer) -> None:
         self.confirmed[offer.request.head] = False
-        self.undecided = None if offer.is_withdrawn else offer.request
+        self.undecided = None if offer.is_withdrawn or offer.request.needs_target else offer.request
         self.pages = offer.request.written
 
     def clear(self) -> None:

@@ -36,6 +36,7 @@ from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.seeding import Seeder
 from capsa.node.targets.site import EmptiedError, Site
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
+from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
@@ -80,6 +81,7 @@ class TargetKeeper(Component, TaskOwner):
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
         self.collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
+        self.writes = TargetWrites(context, self, self._updater)
         self._seeder = Seeder(context, peers, replication, maintenance)
         self._sites: dict[str, Site] = {}
         self._catching_up: dict[str, asyncio.Task[None]] = {}

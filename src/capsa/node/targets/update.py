@@ -111,9 +111,17 @@ class TargetUpdater(Component):
         """The computers that signed the parts which were found to be another's, by the digests of these parts."""
 
     def heads(self) -> list[Head]:
-        """Return the heads that go to targets: this computer's, the inherited ones, and those that it carries."""
+        """Return the heads that go to targets: this computer's, the inherited ones, and those that it carries.
+
+        A head that is on offer to targets takes the place of the one that it follows.
+        """
         devices = self._own_devices() | self._recovered.carried()
-        return [head for head in self._members.own_heads() if head.device in devices]
+        heads = [head for head in self._members.own_heads() if head.device in devices]
+        if (offer := self._members.offers.to_targets) is None:
+            return heads
+        offered = Head.parse(offer.head, self._config.network)
+        others = (head for head in heads if head.digest not in (offered.previous, offered.digest))
+        return sorted([*others, offered], key=lambda head: head.device)
 
     def _own_devices(self) -> set[NodeId]:
         own = self._members.chain.own
@@ -391,9 +399,10 @@ class TargetUpdater(Component):
         """
         tried = set(copy.whole)
         for _ in range(_ROUNDS_MAX):
-            heads = self.heads()
-            parts = await self._storage.store.parts(self._config.owner)
-            copy.unrecorded = await self._on_disk(self._state.target_parts.spans_of_open_puts)
+            heads, offer = self.heads(), self._members.offers.to_targets
+            parts, recorded = await self._storage.store.parts(self._config.owner), set(offer.closes if offer else ())
+            open_puts = await self._on_disk(self._state.target_parts.spans_of_open_puts)
+            copy.unrecorded = [span for span in open_puts if span.claim not in recorded]
             homes = self._copied_homes()
             new = [one for one in parts if one not in tried and self._foreign.get(one, self._config.node) in homes]
             is_last = len(new) <= _HELD_PARTS_MAX and heads == self.heads()

@@ -1,0 +1,22 @@
+"""Decide which of the states that writes leave on a target are deleted without waiting for a collection."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final
+
+from capsa.core.targets.deletion import SPARE_STATES
+from capsa.core.targets.layout import StateName
+
+_KEPT_EVERY_SECONDS: Final = 3600
+
+
+def replaced_write_states(states: Sequence[StateName]) -> list[StateName]:
+    """Return which states go, given the oldest first: all but the last of each hour and the spare ones.
+
+    Each commit of a program's writes adds a state that lists all claim parts, so keeping these until the next
+    collection would take space that grows with the square of the number of writes.
+    """
+    pairs = [*pairwise(states)][: max(0, len(states) - SPARE_STATES)]
+    return [one for one, after in pairs if one.time // _KEPT_EVERY_SECONDS == after.time // _KEPT_EVERY_SECONDS]

@@ -1,0 +1,208 @@
+"""Let an independent target hold the writes of programs while the network has no other node.
+
+A write's head is offered to a target as it would be to the members (`capsa.node.members.offers`): an ordinary update
+copies the data and writes a state with that head, and only then does the home publish it. So readers never see a write
+that no target has, whenever the disk is pulled or the node stops.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, Protocol
+
+from capsa.core.batches import batched
+from capsa.core.catalog.heads import Head
+from capsa.core.claims import is_page_claim
+from capsa.core.control.targets import DeviceMark, Task
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
+from capsa.core.targets.deletion import SPARE_STATES
+from capsa.core.targets.layout import StateName, parse_state_name
+from capsa.core.targets.write_states import replaced_write_states
+from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.text.quantities import join
+from capsa.errors import BusyError, CapsaError, IntegrityError, NoSpaceError, UnreachableError
+from capsa.node.context import Component, NodeContext
+from capsa.node.targets.collection import TargetCollector
+from capsa.node.targets.locations import TargetLocations
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.registry import TargetRecord, TargetRegistry
+from capsa.node.targets.site import Site
+from capsa.node.targets.update import TargetUpdater
+from capsa.stores.targets.directory import AbsentError
+
+_PATIENCE_SECONDS: Final = 300.0
+"""For how long a write waits for all targets together. Its command must get an answer before its own deadline."""
+_ADD_HINT: Final = "Add a target on another disk with 'capsa target add', or invite a member with 'capsa invite'."
+
+
+class NoTargetError(UnreachableError):
+    """No independent target has taken a write."""
+
+    def __init__(self, message: str, hint: str = "", *, is_full: bool = False) -> None:
+        super().__init__(message, hint)
+        self.is_full = is_full
+        """Whether each target that is there has refused the write for lack of space."""
+
+
+class Keeper(Protocol):
+    """What is needed of `capsa.node.targets.keeper.TargetKeeper`."""
+
+    registry: TargetRegistry
+    locations: TargetLocations
+    collector: TargetCollector
+
+    def site(self, target: str) -> Site: ...
+
+    async def work(self, task: Task, target: str, progress: Progress) -> None: ...
+
+
+class TargetWrites(Component):
+    """Each method tries the independent targets in turn until one succeeds, and otherwise raises `NoTargetError`."""
+
+    def __init__(self, context: NodeContext, keeper: Keeper, updater: TargetUpdater) -> None:
+        super().__init__(context)
+        self._keeper = keeper
+        self._registry = keeper.registry
+        self._locations = keeper.locations
+        self._updater = updater
+        self._states: dict[str, list[StateName]] = {}
+        """By the id of a target: the last complete states that writes have added since the node started."""
+
+    async def stage(self, claim: ClaimId, blocks: Sequence[BlockId]) -> None:
+        """Find a target that is there, and copy these blocks to it, pending under a claim."""
+        await self._on_any(partial(self._stage, claim, blocks))
+
+    async def hold_head(self, head: Head, claims: Sequence[bytes]) -> None:
+        """Update a target while a head is on offer to targets, so that it has the head and its new `claims`."""
+        await self._on_any(partial(self._hold_head, head, claims))
+
+    async def hold_all(self) -> None:
+        """Update a target, so that it has the present catalog and all that this names."""
+        await self._on_any(self._hold_all)
+
+    # --- choosing a target
+
+    async def _on_any(self, attempt: Callable[[Site], Awaitable[None]]) -> None:
+        failures = dict[str, CapsaError]()
+        deadline = asyncio.get_running_loop().time() + _PATIENCE_SECONDS
+        for record in self._candidates():
+            try:
+                return await self._on_one(attempt, self._keeper.site(record.id), deadline)
+            except CapsaError as error:
+                failures[record.name] = error
+        raise _explain(failures)
+
+    def _candidates(self) -> list[TargetRecord]:
+        """Return the independent targets, first the one that is likely to be quickest."""
+        if not (records := list(self._registry.records.values())):
+            raise NoTargetError("This computer has no target, and its network has no other computer.", _ADD_HINT)
+        if not (independent := [one for one in records if not one.shares_disk]):
+            names, verb = join([one.name for one in records]), "is" if len(records) == 1 else "are"
+            raise NoTargetError(f"{names} {verb} on the same disk as your files.", _ADD_HINT)
+
+        def rank(one: TargetRecord) -> tuple[bool, bool, bool, int]:
+            return not self._keeper.site(one.id).is_present, bool(one.failure), one.address.is_bucket, -one.updated
+
+        return sorted(independent, key=rank)
+
+    async def _on_one(self, attempt: Callable[[Site], Awaitable[None]], site: Site, deadline: float) -> None:
+        try:
+            async with asyncio.timeout_at(deadline):
+                await attempt(site)
+        except TimeoutError:
+            site.rests_until = -math.inf  # so that the node goes on with the update by itself
+            raise BusyError("Its update is taking too long.", "Run 'capsa target sync', and try again.") from None
+
+    # --- one target
+
+    async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], site: Site) -> None:
+        if not (site.address.is_bucket and site.is_present):  # a look at a bucket is a paid request
+            await site.locate()
+        if not blocks:
+            return
+        async with site.turn:
+            self._registry.get(site.id)  # it may have been removed meanwhile
+            try:
+                async with self._updater.writing(site, compare=False) as (store, _, _):
+                    left = await store.missing(blocks)
+                    while left and (found := await self._storage.store.get_several(left, PAYLOAD_SIZE_MAX)):
+                        await store.put(claim, list(found.items()))
+                        left = [block for block in left if block not in found]
+                    await store.flush()
+            except NoSpaceError:
+                with suppress(CapsaError):
+                    await self._keeper.collector.drop_unwritten(site)
+                raise
+
+    async def _hold_head(self, head: Head, claims: Sequence[bytes], site: Site) -> None:
+        """Judge by the record of the target: an update may fail after its state, or leave out unrelated lost data."""
+        progress, failure = Progress(), None
+        try:
+            await self._keeper.work(Task.UPDATE, site.id, progress)
+        except CapsaError as error:
+            failure = error
+        if not await self._has(site.id, head, claims) or await self._lacks_pages(progress):
+            raise failure or _incomplete()
+        if not progress.lacking:  # the last complete state must stay
+            await self._thin_states(site)
+
+    async def _hold_all(self, site: Site) -> None:
+        await self._keeper.work(Task.UPDATE, site.id, progress := Progress())
+        if progress.lacking:
+            raise _incomplete()
+
+    async def _has(self, target: str, head: Head, claims: Sequence[bytes]) -> bool:
+        listing = self._registry.get(target).listing
+        if listing is None or not listing.has(DeviceMark(head.device, head.sequence)):
+            return False
+        for some in batched(claims, LIST_MAX):
+            having = await self._locations.find_targets(some)
+            if not all(target in having.get(claim, ()) for claim in some):
+                return False
+        return target in self._locations.rule().independent
+
+    async def _lacks_pages(self, progress: Progress) -> bool:
+        """Whether an update has left out a page of a catalog, without which a new computer may not find the write."""
+        for some in batched(progress.lacking, LIST_MAX):
+            if any(
+                is_page_claim(claim) for _, claim in await self._storage.segments.covering(some, self._config.owner)
+            ):
+                return True
+        return False
+
+    async def _thin_states(self, site: Site) -> None:
+        """Note the state of a write, and delete those of earlier writes that it replaces."""
+        record, states = self._registry.get(site.id), self._states.setdefault(site.id, [])
+        name = parse_state_name(record.state)
+        # A task that has the turn may be long, and may have written that state. The next write thins instead.
+        if name is None or name in states or site.turn.locked():
+            return
+        if states and (states[-1].prefix != name.prefix or states[-1].number >= name.number):
+            states.clear()  # the target was emptied, or an older copy of its disk was put back
+        states.append(name)
+        replaced = replaced_write_states(states)
+        del states[:-SPARE_STATES]
+        async with site.turn:
+            with suppress(CapsaError):  # a collection thins what is left
+                for one in replaced:
+                    await site.requests.delete(str(one))
+
+
+def _incomplete() -> IntegrityError:
+    return IntegrityError("Its update is incomplete.", "Run 'capsa target sync' to see what it lacks.")
+
+
+def _explain(failures: dict[str, CapsaError]) -> NoTargetError:
+    """Return why all targets have refused a write, given the error of each by its name."""
+    present = {name: error for name, error in failures.items() if not isinstance(error, AbsentError)}
+    if not present:
+        verb = "is" if len(failures) == 1 else "are"
+        return NoTargetError(f"{join(list(failures))} {verb} not connected.", UNPLUGGED_HINT)
+    name, error = next(iter(present.items()))
+    message = error.message if error.message.startswith(f"{name} ") else f"{name}: {error.message}"
+    return NoTargetError(message, error.hint, is_full=all(isinstance(one, NoSpaceError) for one in present.values()))
