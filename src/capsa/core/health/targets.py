@@ -18,6 +18,7 @@ from capsa.core.text.times import moment, tell_since
 
 OVERDUE_DAYS: Final = 14
 _NAMED_MAX: Final = 3
+_RESERVATION: Final = "(another disk or an offline member may have more from your revoked computers)"
 
 
 def is_overdue(line: TargetLine, now: float, days: int) -> bool:
@@ -128,7 +129,7 @@ def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
 def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool, lacks_other_computers: bool) -> str:
     """Say what an up-to-date target has. Every message takes these words from here, so that none promises more."""
     if may_lack_inherited:
-        files = "all known files (another disk or an offline member may have more from your revoked computers)"
+        files = f"all known files {_RESERVATION}"
     elif lacks_other_computers:
         files = "this computer's files"
     else:
@@ -172,9 +173,10 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
     if place.extent is Extent.NOTHING:
         return "has none of your files" if line.updated else "no backup on it yet"
     if place.files is None:
-        return f"has some files {as_of}"
-    files = "your files" if place.files == place.total else f"{place.files:,} of {count_of(place.total, 'file')}"
-    return f"has {files} {as_of}"
+        files = "some files"
+    else:
+        files = "your files" if place.files == place.total else f"{place.files:,} of {count_of(place.total, 'file')}"
+    return f"has {files} {_RESERVATION}, {as_of}" if line.may_lack_inherited else f"has {files} {as_of}"
 
 
 def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list[Finding]:

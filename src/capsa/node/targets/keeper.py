@@ -260,21 +260,23 @@ class TargetKeeper(Component, TaskOwner):
             descriptor = await self._locate_for_writing(site, progress)
             progress.copied, site.evicted = progress.copied + site.evicted, 0
             await self.registry.move(site.id, site.address)
-            await self.registry.change(site.id, bin_days=descriptor.bin_days)
+            # The descriptor is not authenticated, so it cannot shorten the period that this computer knows.
+            bin_days = max(descriptor.bin_days, self.registry.get(site.id).bin_days)
+            await self.registry.change(site.id, bin_days=bin_days)
             try:
                 await self._updater.update(site, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK)
             except NoSpaceError:
                 if not task.collects or progress.was_ahead:
                     raise
                 await self.collector.make_room(site, offered, progress)
-                await self.collector.collect(site, descriptor.bin_days, progress, task)
+                await self.collector.collect(site, bin_days, progress, task)
                 site.reopen()
                 await self._updater.update(site, progress, upkeep=True)
             await self._eviction.rely_on_targets()
             await self._eviction.catch_up(site)
             await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
             if task.collects:
-                await self.collector.collect(site, descriptor.bin_days, progress, task)
+                await self.collector.collect(site, bin_days, progress, task)
         except AbsentError:
             site.is_present = False
             raise
