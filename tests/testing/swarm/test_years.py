@@ -32,8 +32,8 @@ def live(*acts, copies=1, friends=("ben",), desks=("home",)):
 
 
 def test_plan_depends_on_seed_alone_and_many_have_all_kinds_of_acts():
-    plans = [draw_years(seed) for seed in range(500)]
-    assert plans == [draw_years(seed) for seed in range(500)]
+    plans = [WORKLOADS[YEARS].draw(seed) for seed in range(300)]
+    assert plans == [WORKLOADS[YEARS].draw(seed) for seed in range(300)]
     assert {act.does for plan in plans for act in plan.acts} == set(Does)
     assert {feature for plan in plans for feature in plan.features} == set(Feature)
 
@@ -78,14 +78,14 @@ def test_versions_and_snapshots_come_back_after_a_theft():
 
 @pytest.mark.full
 def test_a_seed_is_the_same_in_another_scratch_folder():
-    seed = next(seed for seed in range(100) if draw_years(seed).has(Does.NIGHT, Does.REPLACE, Does.RESTORE))
+    seed = next(seed for seed in range(100) if WORKLOADS[YEARS].draw(seed).has(Does.NIGHT, Does.REPLACE, Does.RESTORE))
     first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
     assert first.schedule == second.schedule, format_account(first)
 
 
 @pytest.mark.full
 def test_a_seed_with_backups_to_a_target_is_the_same_each_time():
-    first, second = run_seeds([412375, 412375], jobs=1, workload=YEARS)
+    first, second = (WORKLOADS[YEARS].live(draw_years(412375)) for _ in range(2))
     assert first.schedule == second.schedule, format_account(first)
 
 

@@ -21,6 +21,8 @@ from capsa.testing.swarm.snapshots.life import live_snapshots
 from capsa.testing.swarm.snapshots.plans import Does as Deed
 from capsa.testing.swarm.snapshots.plans import SnapshotsPlan, draw_snapshots
 from capsa.testing.swarm.sometimes import Sometimes
+from capsa.testing.swarm.targets.life import live_with_targets
+from capsa.testing.swarm.targets.plans import draw_with_targets, is_about_targets
 from capsa.testing.swarm.years.life import live_years
 from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years
 
@@ -50,6 +52,14 @@ def _describe_snapshots(plan: SnapshotsPlan) -> Iterator[str]:
         yield f"{act.at:8.3f} {act.home:<5} {act.does}{f', killed at step {act.steps}' * bool(act.steps)}"
 
 
+def _draw_years(seed: int) -> YearsPlan:
+    return draw_with_targets(seed) if is_about_targets(seed) else draw_years(seed)
+
+
+def _live_years(plan: YearsPlan) -> Account:
+    return live_with_targets(plan) if plan.media else live_years(plan)
+
+
 def _shrink_acts(plan: A, fails: Callable[[A], bool]) -> A:
     return replace(plan, acts=tuple(fewest(plan.acts, lambda some: fails(replace(plan, acts=tuple(some))))))
 
@@ -64,5 +74,5 @@ WORKLOADS: Final[Mapping[str, Workload[Any]]] = {
     MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_acts, tuple(Does)),
     SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_acts, tuple(Deed)),
     PACKS: Workload(packs.draw_packs, live_packs, _describe_snapshots, _shrink_acts, tuple(packs.Deed)),
-    YEARS: Workload(draw_years, live_years, describe_years, _shrink_acts, MUST_HAPPEN),
+    YEARS: Workload(_draw_years, _live_years, describe_years, _shrink_acts, MUST_HAPPEN),
 }

@@ -9,7 +9,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from capsa.core.control.targets import TargetAddress
 from capsa.errors import NoSpaceError, NotFoundError
 from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo
-from capsa.stores.targets.contents import Borrowed
+from capsa.stores.targets.contents import Borrowed, Subfolder
 from capsa.stores.targets.directory import UNFINISHED, AbsentError
 from capsa.testing.world.bucket import SimBucket
 
@@ -65,6 +65,8 @@ class SimPlaces:
 
     def __init__(self) -> None:
         self.mounted: dict[str, SimDrive] = {}
+        self.buckets: dict[str, Bucket] = {}
+        """The buckets that this computer can reach, by their `s3://` locations."""
         self.on_request: Callable[[str, str], None] = lambda method, name: None
         """Is called as each request begins, and may pull the drive or cut the power."""
 
@@ -78,10 +80,13 @@ class SimPlaces:
         self.mounted = {mount: one for mount, one in self.mounted.items() if one is not drive}
 
     def open(self, address: TargetAddress, folder: str = "") -> Bucket:
+        if address.is_bucket:
+            bucket = self.buckets[address.location.decode()]
+            return Subfolder(bucket, folder) if folder else bucket
         return _Folder(self, address.location.decode(), folder)
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
-        return [other for other in map(address_of, self.mounted) if other != address]
+        return [other for other in map(address_of, self.mounted) if other != address and not address.is_bucket]
 
     def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
         raise NotFoundError("A simulated drive has no data directory.")

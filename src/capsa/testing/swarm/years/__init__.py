@@ -8,6 +8,8 @@ Backups are scheduled or manual, with or without keep rules and a local copy. Th
 number of copies, and writes S3 objects. Blocks rot in every copy, computers start from old disk images, clocks are
 wrong, friends take turns being online, and one may store in a bucket.
 
+Five in twelve seeds are about targets instead, and are lived by `capsa.testing.swarm.targets`.
+
 Begin with `plans`; `life` carries one out, by `files`, `backups`, `upkeep`, `conditions`, `troubles` and `thief`.
 Four rules hold capsa to what it told the owner:
 
@@ -27,6 +29,7 @@ For the other rules, an `oracle` sees all disks, without asking any node:
 - `troubles`: a revocation says which files it loses.
 - `thief`: all versions and snapshots of the time before a theft come back, as far as friends had them.
 - `targets`: a new computer without network restores from a drive what that had at its last finished update.
+  If the owner has one computer, it also gets the files that a status has said are there (`sentences`).
 - `ending`: after healing, the verdict counts the files that were destroyed. Once these are removed, it is green, with
   open and with locked keys, and every file has all its copies.
 """

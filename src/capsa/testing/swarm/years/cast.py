@@ -114,9 +114,12 @@ class Cast(Machines):
         self._slept = 0.0
         self._busy = Counter[str]()
         self._idle_since: dict[str, float] = {}
+        self._without_daemon = set[str]()
         for member in [*self.circle.members.values()]:
             self._add(member)
-        for desk in plan.desks[1:]:
+        if not plan.friends:
+            self.do_without_daemon(first)
+        for desk in plan.desks[1:] if plan.friends else ():  # without members, a further computer needs a target
             self.add_computer(desk)
 
     def tell(self, event: str) -> None:
@@ -194,7 +197,7 @@ class Cast(Machines):
             bucket = self.platters.buckets[name] = SimBucket(latency_s=0.02)
             member = dataclasses.replace(member, make_node=partial(member.make_node, bucket=bucket))
         self.circle.add(member)
-        if name not in FRIENDS and Feature.TARGET in self.plan.features:
+        if name not in FRIENDS and (self.plan.media or Feature.TARGET in self.plan.features):
             self.circle.places(name)
         self.circle.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
         self.circle.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
@@ -211,6 +214,11 @@ class Cast(Machines):
         return name
 
     # --- machines
+
+    def do_without_daemon(self, home: str) -> None:
+        """Have a computer's node run only during its commands, as for a user who never runs `capsa up`."""
+        self._without_daemon.add(home)
+        self.circle.change(home, serving=False, listen=(), bootstrap=(), capacity=0)
 
     def start(self, home: str) -> None:
         self.changed[home] = self._started[home] = now()
@@ -342,7 +350,17 @@ class Cast(Machines):
         async def main(client: SimulatedClient) -> T:
             return await work(await connect(client, self.folder_of(how.home), keys, self.host(how.home).clock))
 
-        outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill)
+        def kill_with_node() -> None:
+            self.power_off(how.home)
+
+        if how.home in self._without_daemon:
+            self.start(how.home)
+            outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill or kill_with_node)
+            if self._started[how.home] < math.inf and self.host(how.home).running:  # it was not killed
+                await self._window.node(how.home).maintain()
+            await self.host(how.home).stop()
+        else:
+            outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill)
         if isinstance(outcome, CapsaError):
             self.tell(f"  {how.home} was told: {outcome.message}")
         return outcome

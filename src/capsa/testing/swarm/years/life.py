@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, Protocol
 from unittest import mock
 
 from msgspec.structs import replace
@@ -192,7 +192,20 @@ class YearsLife:
         return done
 
 
-def live_years(plan: YearsPlan) -> Account:
+class Life(Protocol):
+    """A plan that is carried out in a world."""
+
+    story: list[str]
+    """What has happened, for the report of a violation."""
+
+    async def live(self) -> None:
+        """Run everything; raise a `ViolationError` if an invariant does not hold."""
+        ...
+
+
+def live_years(
+    plan: YearsPlan, make_life: Callable[[World, YearsPlan, Path, Reached, Counter[str]], Life] = YearsLife
+) -> Account:
     """Live a plan of years from its beginning to its end."""
     story = list[str]()
     with (  # intervals that are not among a node's settings are shortened, too
@@ -205,7 +218,7 @@ def live_years(plan: YearsPlan) -> Account:
     ):
 
         async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
-            life = YearsLife(world, plan, scratch, reached, troubles)
+            life = make_life(world, plan, scratch, reached, troubles)
             try:
                 await life.live()
             finally:

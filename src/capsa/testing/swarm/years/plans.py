@@ -83,6 +83,19 @@ class Does(StrEnum):
     UNPLUG = "the target will be pulled"
     SYNC = "update the target"
 
+    SWAP = "plug in only this disk"
+    ADD = "plug in and add a further target"
+    PULL = "unplug all disks"
+    VERIFY = "verify"
+    DAMAGE = "a target is damaged"
+    STRAY = "a stray file appears on a target"
+    FILL = "a target becomes full"
+    ENLARGE = "a target has space again"
+    CLONE = "clone a disk"
+    USE_CLONE = "plug in the clone"
+    EMPTY = "a bucket is emptied"
+    OUTAGE = "a bucket's service fails or returns"
+
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
     FULL = "disk full"
@@ -126,6 +139,14 @@ class Seen(StrEnum):
     EMPTIED = "the holders ended nearly empty"
     TARGET_COLLECTED = "a target got space back"
     TARGET_RECOVERED = "a computer recovered from a target alone"
+    WITHOUT_MEMBERS = "a status was green without members or a daemon"
+    SOME_ON_TARGET = "a status counted the files on a target that is behind"
+    DAMAGE_MET = "a read met damage on a target"
+    SALVAGED = "a recovery from a damaged target returned the rest"
+    CLONE_REFUSED = "a clone was refused"
+    TARGET_FULL = "an update found its target full"
+    TARGET_SHARED = "two computers updated one target"
+    NO_FALSE_ALARM = "all commands agreed that the targets have everything"
 
 
 class Feature(StrEnum):
@@ -206,6 +227,8 @@ class Act(Struct, frozen=True):
     steps: int = 0
     fatal: bool = False
     routine: bool = False
+    medium: str = ""
+    """The disk or bucket that the act concerns, in a plan with `media`."""
 
 
 class YearsPlan(Struct, frozen=True):
@@ -218,6 +241,8 @@ class YearsPlan(Struct, frozen=True):
     one_folder: bool
     acts: tuple[Act, ...]
     features: tuple[Feature, ...] = ()
+    media: tuple[str, ...] = ()
+    """The names of the owner's disks and buckets. A plan that has any is lived by `capsa.testing.swarm.targets`."""
 
     @property
     def is_concurrent(self) -> bool:
@@ -230,7 +255,7 @@ class YearsPlan(Struct, frozen=True):
 
 
 def draw_years(seed: int) -> YearsPlan:
-    """Return the plan of a seed."""
+    """Return the plan of a seed for a life among friends. Every fourth one has a drive that is carried around."""
     plan = draw_without_target(seed)
     return _with_target(plan) if seed % _SEEDS_PER_TARGET == _SEEDS_PER_TARGET - 1 else plan
 
@@ -362,10 +387,13 @@ def _theft(chance: random.Random, at: float, desk: str, backup: Does) -> Iterato
 
 def describe_years(plan: YearsPlan) -> Iterator[str]:
     """Yield a line for the network, and one for each act."""
-    yield f"{', '.join(plan.desks)}; {', '.join(plan.friends)}; {plan.copies} copies besides the home's"
+    friends = ", ".join(plan.friends) or "no members and no daemon"
+    yield f"{', '.join(plan.desks)}; {friends}; {plan.copies} copies besides the home's"
+    if plan.media:
+        yield f"targets: {', '.join(plan.media)}"
     if settings := [*plan.features, *["all desks use one folder name"] * plan.one_folder]:
         yield "; ".join(settings)
     for act in plan.acts:
         when = "then" if act.routine else f"{act.at:.3f}"
         end = f", {'lost' if act.fatal else 'killed'} at step {act.steps}" * bool(act.steps)
-        yield f"{when:>8} {act.place:<5} {act.does}{end}"
+        yield f"{when:>8} {act.place:<5} {act.does}{f' ({act.medium})' * bool(act.medium)}{end}"

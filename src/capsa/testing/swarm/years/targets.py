@@ -95,7 +95,7 @@ class Targets:
         return await self._cast.command(how, work) is True
 
     def expect(self, files: list[VersionEntry], snapshots: set[str]) -> None:
-        """Keep a copy of the drive. The status has just said that these files and snapshots are safe on it."""
+        """Keep a copy of the drive. The status has just said that these files and snapshots are on it."""
         digests = {one.key: one.digest for one in files}
         promise = _Promise(self._drive.copy(), snapshots, digests, may_have_more=True)
         same_drives = (one for one in self._promises if one.drive.objects == promise.drive.objects)

@@ -30,6 +30,7 @@ from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
 from capsa.testing.swarm.years.oracle import Knowledge, Look, id_of
 from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.sentences import named_targets
 
 _SAFE_ON_TARGET: Final = re.compile(r"Your (file is|([\d,]+ )?files are|snapshots are) safe on usb")
 """The beginning of a green status that relies on the drive, for example when the owner has no friend left."""
@@ -71,6 +72,9 @@ class Verdicts:
                 elif uncopied:
                     found = f"{home} says {health.sentence!r}, but the others lack snapshot {min(uncopied)[:8]}"
                     violated(Invariant.GREEN_RESTORES, found)
+            is_undisturbed = not (cast.is_concurrent or self._book.forks) and len(cast.plan.desks) == 1
+            if is_undisturbed and self.expect_on_target and None in named_targets(health.sentence).values():
+                self.expect_on_target(listed.files, set())
             return health
 
         health = await cast.command(Command(home, locked=locked), work)

@@ -1,0 +1,261 @@
+"""The end of a life with targets: the faults end, the owner follows the advice, and no false alarm may remain."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import shutil
+from collections.abc import Awaitable, Callable, Set
+from contextlib import suppress
+from functools import partial
+from itertools import count
+from typing import Final
+
+from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.catalog.listing import list_files
+from capsa.api.copies.reconciliation import repair_copies
+from capsa.api.copies.wait import wait_for_copies
+from capsa.api.files.remove import remove
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
+from capsa.api.restore.run import dismiss_restore
+from capsa.api.schedule.backups import list_backups
+from capsa.api.schedule.folders import BackupArguments, backup
+from capsa.api.schedule.resume import dismiss_backup
+from capsa.api.schedule.targets import stop_using_target
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.client.catalog.versions import version_id
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.drill import Outcome
+from capsa.core.health.files import Safety
+from capsa.core.schedule import DAY
+from capsa.errors import CapsaError, NotFoundError
+from capsa.testing.swarm.targets.media import Shelf
+from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified
+from capsa.testing.swarm.targets.plans import ends_with_clearance
+from capsa.testing.swarm.targets.recoveries import Recoveries, can_read, file_of
+from capsa.testing.swarm.targets.statements import Statements
+from capsa.testing.swarm.targets.troubles import Troubles
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.cast import HEARD_SECONDS, QUICK, Cast, Command
+from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.sentences import named_targets
+
+_ROUNDS_MAX: Final = 3
+"""How often the owner follows the advice. The advice of one command may only appear after that of another."""
+_CLEARANCE_RUNS_MAX: Final = 6
+
+
+class Ending:
+    """Heals what can be healed, and checks what the commands say then."""
+
+    def __init__(
+        self, cast: Cast, shelf: Shelf, recoveries: Recoveries, statements: Statements, owner: Owner, troubles: Troubles
+    ) -> None:
+        self._cast = cast
+        self._shelf = shelf
+        self._recoveries = recoveries
+        self._statements = statements
+        self._owner = owner
+        self._troubles = troubles
+        self._chance = random.Random(cast.plan.seed)
+
+    async def check(self) -> None:
+        """Raise a `ViolationError` unless all ends well at the newest computer, if the owner can get one."""
+        cast = self._cast
+        cast.tell("all faults end")
+        self._troubles.end_all()
+        for medium in self._shelf:
+            if not cast.living:
+                await self._owner.recover(cast.plan.desks[0], medium)
+        if not cast.living:
+            return
+        home = cast.living[-1]
+        for rounds in count(1):
+            cast.tell(f"{home} follows the advice")
+            await self._follow_advice(home)
+            if not (alarm := await self._backup_alarm(home) or await self._alarm(home)):
+                break
+            cast.tell(f"  alarm: {alarm}")
+            if not (lack := await self._lack(home)) and not self._troubles.has_harmed:
+                violated(Invariant.NO_FALSE_ALARM, f"every target has everything, but {home} {alarm}")
+            if rounds == _ROUNDS_MAX:
+                violated(Invariant.BACKUP_HEALS if lack else Invariant.NO_FALSE_ALARM, f"{lack}{home} {alarm}")
+            await self._give_up_losses(home)
+        cast.reached.note(Seen.NO_FALSE_ALARM)
+        if ends_with_clearance(cast.plan):
+            await self._check_space_returns(home)
+
+    # --- the advice
+
+    async def _follow_advice(self, home: str) -> None:
+        """Plug in and add all targets, revoke what is lost, verify, and accept the changes."""
+        cast, owner, how = self._cast, self._owner, Command(home)
+        for medium in self._shelf:
+            await owner.add(how, medium, self._chance)
+        if cast.plan.friends:
+            for lost in sorted(cast.lost - cast.revoked - cast.recovering - self._recoveries.computers):
+                await self._troubles.revoke(home, lost)
+            await asyncio.sleep(HEARD_SECONDS)
+        if self._troubles.has_harmed:
+            await owner.run_verify(how, deep=True)
+        await cast.command(how, partial(self._acknowledge, home))
+        if not owner.folder(home).read():
+            owner.folder(home).change(self._chance, cast.host(home).clock.now())
+
+    async def _acknowledge(self, home: str, connection: HomeConnection) -> None:
+        """Give up unfinished restores and paused backups, and accept mass changes and late backups."""
+        for folder in sorted({one.prefix for one in await list_snapshots(connection)}):
+            with suppress(NotFoundError):
+                await dismiss_restore(connection, folder)
+        for paused in (one for one in (await list_backups(connection)).folders if one.state == "paused"):
+            await dismiss_backup(connection, paused.key)
+        await confirm_changes(connection)
+
+    async def _give_up_losses(self, home: str) -> None:
+        """Repair; then remove the versions and forget the snapshots that cannot be read, if no target has them."""
+        cast, how = self._cast, Command(home)
+        await self._drop_emptied_targets(home)
+        await cast.command(how, repair_copies)
+
+        async def find_unreadable(connection: HomeConnection) -> list[VersionEntry]:
+            views = [view async for view in (await connection.contents()).scan("")]
+            return [one for view in views for one in view.versions if not await can_read(connection, one)]
+
+        if (outcome := await self._statements.run(how, find_unreadable)) is None:
+            return
+        versions, sight = outcome
+        damaged = [one.id for one in sight.snapshots if one.damaged]
+        for name, copies in sight.copies.items():
+            for copy in copies if versions or damaged else ():
+                recovery = await self._recoveries.of(copy)
+                there = [one.key for one in versions if file_of(one) in recovery.files]
+                if there := there + [f"snapshot {one[:8]}" for one in damaged if one in recovery.snapshots]:
+                    violated(Invariant.NO_FALSE_ALARM, f"{home} has lost {there[0]}, which {name} has")
+
+        async def give_up(connection: HomeConnection) -> None:
+            if damaged:
+                await forget_snapshots(connection, SnapshotChoice(damaged))
+            for one in versions:
+                with suppress(NotFoundError):  # it may have gone with a snapshot
+                    await remove(connection, one.key, version=version_id(one), recursive=False, expected=None)
+            await acknowledge_lost_catalogs(connection)
+
+        if versions or damaged:
+            cast.tell(f"  {home} gives up {len(versions)} versions and {len(damaged)} snapshots")
+            cast.reached.note(Seen.LOSS_NAMED)
+        await self._statements.run(how, give_up)
+
+    async def _drop_emptied_targets(self, home: str) -> None:
+        """Run `target remove --force` for the targets that are on no medium any more."""
+        names = [name for medium in self._shelf for name in medium.objects]
+
+        async def work(connection: HomeConnection) -> None:
+            async def unlocked() -> HomeConnection:
+                return connection
+
+            for target in sorted(target for medium in self._shelf for target in medium.ids):
+                if not any(f"/{target}/" in name for name in names):
+                    with suppress(NotFoundError):
+                        await stop_using_target(connection, target, unlocked, force=True)
+
+        await self._cast.command(Command(home), work)
+
+    # --- what the commands say
+
+    async def _backup_alarm(self, home: str) -> str:
+        """Back up the folder; describe what the backup complains of, if anything."""
+        if (done := await self._owner.run_backup(Command(home), acknowledge=True)) is None or done.exit_code:
+            return f"ends a backup with status {done and done.exit_code}"
+        if self._cast.plan.friends:
+            await asyncio.sleep(QUICK.replicate)
+        return next((f"cannot update {one.name}: {one.failure}" for one in done.targets if one.state != "current"), "")
+
+    async def _alarm(self, home: str) -> str:
+        """Describe a command that does not say that all is well, if there is one."""
+        checks: tuple[Callable[[str], Awaitable[str]], ...] = (
+            self._checks_alarm,
+            self._status_alarm,
+            self._lists_alarm,
+        )
+        for check in checks:
+            if alarm := await check(home):
+                return alarm
+        return ""
+
+    async def _checks_alarm(self, home: str) -> str:
+        """Run `verify` and a drill. An earlier drill that failed is reported until one has passed."""
+        owner, how = self._owner, Command(home)
+        if (report := await owner.run_verify(how, deep=False)) is None or not is_all_verified(report):
+            return f"fails to verify: {report and report.verification!r}"
+        if (drill := await owner.run_drill(how)) is None or drill.outcome is not Outcome.PASSED:
+            return f"fails a drill: {drill!r}"
+        return ""
+
+    async def _status_alarm(self, home: str) -> str:
+        for locked in (False, True):
+            if (outcome := await self._statements.status(home, locked=locked)) is None:
+                return "gives no status"
+            health, sight = outcome
+            named = named_targets(health.sentence)
+            is_unnamed = not health.others and any(named.get(name, 0) is not None for name in sight.targets)
+            if health.safety is not Safety.SAFE or is_unnamed:
+                return f"says with {'locked' if locked else 'unlocked'} keys: {health.sentence} {health.advice}"
+        return ""
+
+    async def _lists_alarm(self, home: str) -> str:
+        async def work(connection: HomeConnection) -> str:
+            async for copies in list_files(connection, ("",)):
+                if copies.lacks_copies:
+                    return f"lists {copies.version.key} as lacking copies"
+            for snapshot in await list_snapshots(connection):
+                if snapshot.damaged or snapshot.unchecked or (snapshot.lacking and connection.facts.members < 2):
+                    return f"lists {snapshot!r}"
+            return "waits for copies in vain" if await wait_for_copies(connection, (), QUICK.replicate) else ""
+
+        outcome = await self._cast.command(Command(home), work)
+        return outcome if isinstance(outcome, str) else f"cannot list: {outcome!r}"
+
+    async def _lack(self, home: str) -> str:
+        """Describe what a target really lacks, if anything: then an alarm is not false, but the advice has failed."""
+        if (outcome := await self._statements.run(Command(home), list_snapshots)) is None:
+            return "the files cannot be listed, and "
+        snapshots, sight = outcome
+        for name, copies in sight.copies.items():
+            for copy in copies:
+                recovery = await self._recoveries.of(copy)
+                missing = self._statements.missing_files(home, recovery, sight.files)
+                if missing := missing + self._statements.missing_snapshots(home, recovery, [s.id for s in snapshots]):
+                    return f"{name} lacks {missing[0]}, and "
+        return ""
+
+    # --- space
+
+    async def _check_space_returns(self, home: str) -> None:
+        """Delete all files and forget their snapshots. Further backups must free the computer and its targets."""
+        cast, folder, how = self._cast, self._owner.folder(home), Command(home)
+        cast.tell("the owner deletes all files")
+        content = set[bytes]()
+        for medium in self._shelf:
+            content |= await self._recoveries.content_blocks(medium)
+        shutil.rmtree(folder.path)
+        folder.path.mkdir()
+        await self._owner.run_backup(how, acknowledge=True)
+        await self._owner.forget(how, self._shelf.media[cast.plan.media[0]], self._chance)
+        options = BackupArguments(acknowledge=True)
+
+        async def back_up(connection: HomeConnection) -> dict[str, Set[bytes]]:
+            await backup(connection, folder.path, folder.key, options)
+            return {home: cast.knowledge(home).blocks}
+
+        for _ in range(_CLEARANCE_RUNS_MAX):
+            cast.sleep(2 * BIN_DAYS * DAY)
+            blocks = await cast.command(how, back_up)
+            if blocks is None or isinstance(blocks, CapsaError):
+                violated(Invariant.SPACE_RETURNS, f"{home} cannot back up: {blocks!r}")
+            blocks |= {one.name: cast.platters.in_objects(one.objects) for one in self._shelf if not one.damage}
+            if not (full := [name for name, some in blocks.items() if not content.isdisjoint(some)]):
+                cast.reached.note(Seen.EMPTIED)
+                return
+        violated(Invariant.SPACE_RETURNS, f"after {_CLEARANCE_RUNS_MAX} backups, {full[0]} still has removed files")

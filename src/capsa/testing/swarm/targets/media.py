@@ -1,0 +1,196 @@
+"""The owner's disks and buckets: what is on them, how they are damaged, and which computer has met that damage."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from capsa.core.bucket.writers import WRITERS
+from capsa.core.targets.layout import FOLDER, RESERVE, is_target_id
+from capsa.stores.bucket.base import ObjectInfo, UnreadableError
+from capsa.testing.swarm.targets.plans import BUCKET
+from capsa.testing.swarm.years.cast import Cast
+from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.places import SimDrive
+
+_SHARED_MOUNT: Final = "/media/disk"
+
+
+class Harm(StrEnum):
+    """The kinds of damage to a file."""
+
+    ROT = "a bit flips"
+    BAD_SECTOR = "a sector cannot be read"
+    LOSS = "the file disappears"
+
+
+@dataclass(slots=True)
+class Damage:
+    """Damage to one file. It lasts until the file is replaced or deleted."""
+
+    harm: Harm
+    name: str
+    place: range
+    """The bytes that are affected."""
+    met_by: set[str] = field(default_factory=set)
+    """The computers that have read these bytes, or have listed the folder of a file that has disappeared."""
+
+
+class Medium:
+    """A disk or a bucket. Damage is kept apart from the `objects`, so that a copy can be made without it."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.objects: dict[str, bytes] = {}
+        self.damage = list[Damage]()
+        self.ids = set[str]()
+        """The ids of all targets that were ever on it."""
+        self.quota = float("inf")
+        self.is_down = False
+        """Whether all requests fail, as during an outage of a bucket's service."""
+        self.unaware = set[str]()
+        """The computers that have made no request since it was emptied."""
+
+    @property
+    def is_bucket(self) -> bool:
+        return self.name == BUCKET
+
+    @property
+    def location(self) -> str:
+        """Return the bucket's address, or the mount point that only this disk uses."""
+        return f"s3://backups/{self.name}" if self.is_bucket else f"/media/{self.name}"
+
+    @property
+    def fingerprint(self) -> Hashable:
+        """Return a value that is equal for media from which a recovery gets the same."""
+        files = (item for item in self.objects.items() if item[0].split("/")[-2] not in (WRITERS, RESERVE))
+        return self.is_bucket, frozenset(files), tuple((one.harm, one.name, one.place) for one in self.damage)
+
+    def copy(self, damage: Sequence[Damage] = ()) -> Medium:
+        """Return another medium with the same files, and only this damage."""
+        other = Medium(self.name)
+        other.objects, other.ids = dict(self.objects), set(self.ids)
+        other.damage = [Damage(one.harm, one.name, one.place) for one in damage]
+        return other
+
+    def as_known_to(self, home: str) -> Medium:
+        """Return a copy without the damage that no read of a computer has met."""
+        return self.copy([one for one in self.damage if home in one.met_by])
+
+    def hides_damage_from(self, home: str) -> bool:
+        """Whether it has damage that no read of a computer has met."""
+        return home in self.unaware or any(home not in one.met_by for one in self.damage)
+
+
+class _Attachment(SimDrive):
+    """A medium as one computer uses it."""
+
+    def __init__(self, cast: Cast, medium: Medium, home: str) -> None:
+        super().__init__()
+        self.medium = medium
+        self.objects = medium.objects
+        self.trouble = self._begin_request
+        self._reached = cast.reached
+        self._home = home
+
+    def _begin_request(self, method: str, name: str) -> Trouble | None:
+        if self.medium.is_down:
+            return Trouble.BUSY
+        self.medium.unaware.discard(self._home)
+        return None
+
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        self.quota = self.medium.quota
+        etag = await super().put(name, pieces)
+        self.medium.ids.update(filter(is_target_id, name.removeprefix(f"{FOLDER}/").split("/")[:1]))
+        self._heal(name)
+        return etag
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        if (found := await super().get(name, start, stop)) is None:
+            return None
+        data = bytearray(found[0])
+        for one in self.medium.damage:
+            if one.name == name and start < one.place.stop and one.place.start < stop:
+                self._meet(one)
+                if one.harm is Harm.LOSS:
+                    return None
+                if one.harm is Harm.BAD_SECTOR:
+                    raise UnreadableError
+                data[one.place.start - start] ^= 1
+        return bytes(data), found[1]
+
+    async def page(self, folder: str, after: str) -> list[ObjectInfo]:
+        lost = [one for one in self.medium.damage if one.harm is Harm.LOSS]
+        self.unlisted = {one.name for one in lost}
+        page = await super().page(folder, after)
+        for one in lost:
+            if one.name.rpartition("/")[0] == folder and len(page) < self.page_size:  # the listing has ended
+                self._meet(one)
+        return page
+
+    async def delete(self, name: str) -> None:
+        await super().delete(name)
+        self._heal(name)
+
+    def _meet(self, damage: Damage) -> None:
+        if self._home not in damage.met_by:
+            damage.met_by.add(self._home)
+            self._reached.note(Seen.DAMAGE_MET)
+
+    def _heal(self, name: str) -> None:
+        self.medium.damage = [one for one in self.medium.damage if one.name != name]
+
+
+class Shelf:
+    """All media of the owner. A disk is plugged into one computer at a time, and all computers reach a bucket."""
+
+    def __init__(self, cast: Cast) -> None:
+        self._cast = cast
+        self.media = {name: Medium(name) for name in cast.plan.media}
+        """The media that are in use, by their names."""
+        self.clones: dict[str, Medium] = {}
+        """The other one of a disk and its clone, by the name that both have."""
+        self.will_be_pulled = set[str]()
+        """The computers whose disks will be unplugged at one of their next requests."""
+
+    def __iter__(self) -> Iterator[Medium]:
+        return iter((*self.media.values(), *self.clones.values()))
+
+    def with_target(self, target: str) -> list[Medium]:
+        """Return the medium of the target with an id, and its clone."""
+        return [one for one in self if target in one.ids]
+
+    def plug(self, medium: Medium, home: str, *, at_shared_mount: bool = False, mount: str = "") -> str:
+        """Make a medium available to a computer, and return its place there."""
+        places, attachment = self._cast.circle.places(home), _Attachment(self._cast, medium, home)
+        if medium.is_bucket:
+            places.buckets.setdefault(medium.location, attachment)
+            return medium.location
+        self.pull(medium)
+        places.plug(attachment, mount := mount or (_SHARED_MOUNT if at_shared_mount else medium.location))
+        return mount
+
+    def pull(self, medium: Medium) -> None:
+        """Unplug a disk, wherever it is."""
+        for places in map(self._cast.circle.places, self._cast.computers):
+            for drive in [*places.mounted.values()]:
+                if isinstance(drive, _Attachment) and drive.medium is medium:
+                    places.pull(drive)
+
+    def pull_all(self, home: str) -> bool:
+        """Unplug all disks of a computer; return whether it had any."""
+        places = self._cast.circle.places(home)
+        had_any, places.mounted = bool(places.mounted), {}
+        places.on_request = lambda method, name: None
+        self.will_be_pulled.discard(home)
+        return had_any
+
+    def is_available(self, medium: Medium, home: str) -> bool:
+        """Whether a computer's requests to a medium are answered."""
+        drives = self._cast.circle.places(home).mounted.values()
+        is_plugged_in = any(isinstance(one, _Attachment) and one.medium is medium for one in drives)
+        return not medium.is_down and (medium.is_bucket or (is_plugged_in and home not in self.will_be_pulled))

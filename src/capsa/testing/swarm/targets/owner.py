@@ -1,0 +1,269 @@
+"""The owner's commands. Each act returns whether it took effect, and has what the command said checked."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import shutil
+from collections import defaultdict
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from blake3 import blake3
+
+from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.targets import sync_targets
+from capsa.api.copies.reconciliation import verify_and_count
+from capsa.api.copies.verification import CopyReport
+from capsa.api.drill.run import drill
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.replacement import replace_computer
+from capsa.api.restore.plan import RestoreArguments
+from capsa.api.restore.run import restore_folder
+from capsa.api.results import RecoveredHome
+from capsa.api.schedule.folders import BackupArguments, backup
+from capsa.api.schedule.targets import use_target
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import Snapshot, list_snapshots
+from capsa.api.targets.tasks import AddedTarget, TargetUpdate
+from capsa.core.drill import Drill, Outcome
+from capsa.core.ids import format_id
+from capsa.core.snapshots.rules import KeepRules
+from capsa.core.targets.layout import DESCRIPTOR
+from capsa.errors import CapsaError
+from capsa.testing.swarm.targets.media import Medium, Shelf
+from capsa.testing.swarm.targets.recoveries import recover_from
+from capsa.testing.swarm.targets.statements import Sight, Statements
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command, desk_of
+from capsa.testing.swarm.years.folders import Folder
+from capsa.testing.swarm.years.plans import Feature, Seen
+
+BIN_DAYS: Final = 1
+_STORED: Final = (0, 4)
+"""The exit codes by which a backup says that everything is stored."""
+
+
+def is_all_verified(report: CopyReport) -> bool:
+    """Whether `verify` exits with status 0."""
+    return not (report.lost or report.left or report.damaged_snapshots or report.lost_catalogs or report.needs_target)
+
+
+class Owner:
+    """Adds targets, backs up, verifies, recovers and restores."""
+
+    def __init__(self, cast: Cast, shelf: Shelf, statements: Statements) -> None:
+        self._cast = cast
+        self._shelf = shelf
+        self._statements = statements
+        self._folders: dict[str, Folder] = {}
+        self._updaters = defaultdict[str, set[str]](set)
+        """The computers that have updated each target, by its id."""
+
+    def folder(self, home: str) -> Folder:
+        """Return the folder of a computer. All computers that stand at one desk store theirs under one path."""
+        if home not in self._folders:
+            key = f"kanarie {desk_of(home)}"
+            self._folders[home] = Folder(self._cast.scratch / home / key, key, self._cast.plan.features)
+        return self._folders[home]
+
+    # --- targets
+
+    async def swap(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Unplug all other disks, and do as `add`. Disks that take turns often have the same mount point."""
+        self._shelf.pull_all(how.home)
+        place = self._shelf.plug(medium, how.home, at_shared_mount=chance.random() < 0.5)
+        return await self._add_unless_known(how.home, medium, place)
+
+    async def add(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Plug in a disk beside the others, and run `target add` unless the computer has updated it before."""
+        return await self._add_unless_known(how.home, medium, self._shelf.plug(medium, how.home))
+
+    async def _add_unless_known(self, home: str, medium: Medium, place: str) -> bool:
+        if any(home in self._updaters[target] for target in medium.ids) and DESCRIPTOR in medium.objects:
+            return True
+        return isinstance(await self.add_target(home, place, medium.name), AddedTarget)
+
+    async def add_target(self, home: str, place: str, name: str) -> AddedTarget | CapsaError | None:
+        """Run `target add PLACE --name NAME`."""
+        work = partial(use_target, place=place, service={}, name=name, bin_days=BIN_DAYS)
+        return await self._cast.command(Command(home), work)
+
+    async def sync(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Run `target sync`, sometimes with `--check`."""
+        return await self.sync_targets(how, check=chance.random() < 0.3)
+
+    async def sync_targets(self, how: Command, *, check: bool = False) -> bool:
+        """Run `target sync`; return whether a target is up to date."""
+        if (outcome := await self._statements.run(how, partial(sync_targets, check=check))) is None:
+            return False
+        await self._check_updates(*outcome, "target sync")
+        return any(one.state == "current" for one in outcome[0])
+
+    async def _check_updates(self, updates: Sequence[TargetUpdate], sight: Sight, command: str) -> None:
+        """Check the targets that a command has called up to date."""
+        cast = self._cast
+        for update in updates:
+            cast.tell(f"  {update.name} is {update.state}. {update.failure}".rstrip())
+            if "is full" in update.failure:
+                cast.reached.note(Seen.TARGET_FULL)
+            if update.freed:
+                cast.reached.note(Seen.TARGET_COLLECTED)
+            if update.state == "current":
+                self._updaters[update.id].add(sight.home)
+                if len(self._updaters[update.id].intersection(cast.living)) > 1:
+                    cast.reached.note(Seen.TARGET_SHARED)
+                said = f"was told by '{command}' that {update.name} is up to date"
+                await self._statements.check_everything(sight, update.name, said)
+
+    # --- backups
+
+    async def back_up(self, how: Command, medium: Medium, chance: random.Random, *, change: bool = True) -> bool:
+        """Change the folder, and back it up."""
+        folder = self.folder(how.home)
+        if change or not folder.read():
+            folder.change(chance, self._cast.host(how.home).clock.now())
+        return await self.run_backup(how) is not None
+
+    async def run_backup(self, how: Command, *, acknowledge: bool = False) -> BackupSummary | None:
+        """Run `backup`, and check what its exit code promises."""
+        cast, folder = self._cast, self.folder(how.home)
+        options = BackupArguments(
+            keep=KeepRules(last=2 * (Feature.KEEP_LAST in cast.plan.features)),
+            local_copy="no" if Feature.NO_LOCAL_COPY in cast.plan.features else "yes",
+            adopt=True,
+            acknowledge=acknowledge,
+        )
+        work = partial(backup, folder=folder.path, key=folder.key, options=options)
+        if (outcome := await self._statements.run(how, work)) is None:
+            return None
+        done, sight = outcome
+        cast.tell(f"  exit status {done.exit_code}, snapshot {done.snapshot and done.snapshot.id[:8]}. {done.failure}")
+        if done.exit_code in _STORED and done.snapshot is not None:
+            files = {(key, blake3(data).digest()) for key, data in folder.read().items()}
+            self._statements.backed_up[done.snapshot.id] = files
+        await self._check_updates(done.targets, sight, "backup")
+        has_members = len(cast.members) > 1 and bool(cast.plan.friends)
+        if not done.exit_code and not has_members and not any(one.state == "current" for one in done.targets):
+            violated(Invariant.GREEN_IS_TRUE, f"the backup of {how.home} exits with 0, but updated no target")
+        if done.exit_code in _STORED and done.snapshot is not None and any(one.damage for one in self._shelf):
+            await self._restore_snapshots(sight, [done.snapshot], only_if_due=True)
+        return done
+
+    async def forget(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Forget all snapshots but the last one."""
+
+        async def work(connection: HomeConnection) -> bool:
+            if ids := [one.id for one in await list_snapshots(connection)][:-1]:
+                await forget_snapshots(connection, SnapshotChoice(ids))
+            return bool(ids)
+
+        outcome = await self._statements.run(how, work)
+        return outcome is not None and outcome[0]
+
+    # --- reading
+
+    async def verify(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Run `verify`, with or without `--deep`."""
+        return await self.run_verify(how, deep=chance.random() < 0.5) is not None
+
+    async def run_verify(self, how: Command, *, deep: bool) -> CopyReport | None:
+        """Run `verify`, and check the targets that it calls up to date."""
+        if (outcome := await self._statements.run(how, partial(verify_and_count, deep=deep))) is None:
+            return None
+        report, sight = outcome
+        self._cast.tell(f"  verify{' --deep' * deep}: {'all copies exist' if is_all_verified(report) else report.lost}")
+        await self._check_updates(report.targets, sight, "verify")
+        return report
+
+    async def drill(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Run a drill."""
+        done = await self.run_drill(how)
+        return done is not None and done.outcome is Outcome.PASSED
+
+    async def run_drill(self, how: Command) -> Drill | None:
+        """Run a drill, and check the targets from which it says that everything came back."""
+        if (outcome := await self._statements.run(how, drill)) is None:
+            return None
+        done, sight = outcome
+        self._cast.tell(f"  drill: {done.outcome}, from {done.targets}")
+        for name in done.targets:
+            await self._statements.check(sight, name, f"passed a drill from {name}", sight.files)
+        return done
+
+    async def restore_all(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Restore every snapshot that is not reported as damaged."""
+        if (outcome := await self._statements.run(how, list_snapshots)) is None:
+            return False
+        return await self._restore_snapshots(outcome[1], [one for one in outcome[0] if not one.damaged])
+
+    async def _restore_snapshots(
+        self, sight: Sight, snapshots: Sequence[Snapshot], *, only_if_due: bool = False
+    ) -> bool:
+        """Restore snapshots into an empty folder. That must succeed while the computer knows the state of all media."""
+        cast, home, folder = self._cast, sight.home, self._cast.scratch / "restored"
+        media = [medium for one in sight.targets.values() for medium in self._shelf.with_target(one.id)]
+        is_due = all(self._shelf.is_available(one, home) and not one.hides_damage_from(home) for one in media)
+        if only_if_due and not is_due:
+            return False
+        for snapshot in snapshots:
+            folder.mkdir()
+            work = partial(restore_folder, what=snapshot.prefix, target=folder, options=RestoreArguments(at=snapshot))
+            done = await cast.command(Command(home), work)
+            paths = [path for path in folder.rglob("*") if path.is_file()]
+            found = {(path.relative_to(folder).as_posix(), blake3(path.read_bytes()).digest()) for path in paths}
+            shutil.rmtree(folder)
+            if done is None or isinstance(done, CapsaError) or done.failed:
+                cast.tell(f"  {home} cannot restore snapshot {snapshot.id[:8]}: {getattr(done, 'failure', '')}")
+                if is_due and not snapshot.unchecked:
+                    violated(Invariant.SNAPSHOTS_RESTORE, f"{home} cannot restore snapshot {snapshot.id[:8]}")
+            elif wrong := self._statements.backed_up.get(snapshot.id, set()) - found:
+                violated(Invariant.SNAPSHOTS_RESTORE, f"{home} restored {snapshot.id[:8]} without {min(wrong)[0]}")
+            else:
+                cast.reached.note(Seen.RESTORED)
+        return bool(snapshots)
+
+    # --- after the loss of a computer
+
+    async def recover(self, desk: str, medium: Medium) -> bool:
+        """Run `recover --from` at a desk: on a new computer, unless one stands there."""
+        cast = self._cast
+        if (home := cast.at(desk)) is None:
+            cast.recovering.add(home := cast.add_computer(desk))
+            if cast.plan.friends:
+                cast.start(home)
+            else:
+                cast.do_without_daemon(home)
+        for bucket in (one for one in self._shelf if one.is_bucket):
+            self._shelf.plug(bucket, home)
+        done = await cast.command(Command(home), partial(recover_from, cast, home, self._shelf.plug(medium, home)))
+        if isinstance(done, RecoveredHome):
+            cast.tell(f"  {home} has {done.files} files, {'all' if done.complete else 'not all'}. {done.warnings}")
+            cast.recovering.discard(home)
+            await asyncio.sleep(HEARD_SECONDS)
+        elif home in cast.recovering:
+            cast.lost.add(home)
+            await cast.cut_power(home)
+        return isinstance(done, RecoveredHome)
+
+    async def replace(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Have a computer replace the one that stood at its desk before."""
+        cast = self._cast
+        lost = [
+            one for one in cast.computers if one in cast.lost - cast.recovering and desk_of(one) == desk_of(how.home)
+        ]
+        if not lost:
+            return False
+        done = await cast.command(how, partial(replace_computer, name=format_id(cast.node(lost[-1]))))
+        if done is None or isinstance(done, CapsaError):
+            return False
+        cast.revoked.add(lost[-1])
+        return True
+
+    async def restore(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Restore the folder of a computer's desk to its usual place."""
+        folder = self.folder(how.home)
+        work = partial(restore_folder, what=folder.key, target=folder.path.parent, options=RestoreArguments())
+        done = await self._cast.command(how, work)
+        return not (done is None or isinstance(done, CapsaError) or done.failed)

@@ -1,0 +1,147 @@
+"""Run `recover --from` on simulated computers, and find out what a new computer gets from a medium."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import AsyncIterator, Hashable
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import Final, TypeAlias
+from unittest import mock
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.create import recovering
+from capsa.api.recovery import find_source
+from capsa.api.results import RecoveredHome
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.snapshots.point_in_time import look_back
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import Cap
+from capsa.errors import CapsaError
+from capsa.testing.swarm.targets.media import Medium, Shelf
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.cast import Cast, Command
+from capsa.testing.swarm.years.plans import Seen
+
+_TRIAL_DESK: Final = "trial"
+_CONTENT_SIZE_MIN: Final = 15_000
+
+File: TypeAlias = tuple[str, bytes]
+"""A path, and the digest of its content."""
+
+
+class Recovery(Struct):
+    """What a new computer got from a medium."""
+
+    failure: str = ""
+    """Why `recover` failed; empty if it did not."""
+    is_complete: bool = False
+    """Whether `recover` would have exited with status 0."""
+    files: dict[File, VersionEntry] = {}
+    """The versions that could be read."""
+    removed: set[File] = set()
+    """The versions that the recovered catalog shows as removed."""
+    snapshots: dict[str, dict[File, VersionEntry]] = {}
+    """The files of each snapshot that could be read completely, by its id."""
+
+
+def file_of(version: VersionEntry) -> File:
+    """Return by what a version is recognised on all computers."""
+    return version.key, version.digest
+
+
+async def can_read(connection: HomeConnection, version: VersionEntry) -> bool:
+    """Whether a version can be read; raises a `ViolationError` for wrong bytes."""
+    reader, out = connection.reader(listed=True), io.BytesIO()
+    try:
+        await reader.read(await reader.open(version.cap), out)
+    except CapsaError:
+        return False
+    if blake3(out.getvalue()).digest() != version.digest:
+        violated(Invariant.RIGHT_BYTES, version.key)
+    return True
+
+
+async def recover_from(cast: Cast, home: str, place: str, connection: HomeConnection) -> RecoveredHome:
+    """Do as `recover --from PLACE`, in a data directory that the simulation has laid out already."""
+
+    @asynccontextmanager
+    async def connect_home(*arguments: object, **options: object) -> AsyncIterator[HomeConnection]:
+        yield connection
+
+    simulated = {
+        "SystemPlaces": lambda: cast.circle.places(home),
+        "SystemClock": lambda: connection.clock,
+        "SystemEntropy": lambda: connection.entropy,
+    }
+    with (
+        mock.patch.multiple("capsa.api.targets.recovery", **simulated),  # type: ignore[call-overload]
+        mock.patch("capsa.api.home.create.connect_home", connect_home),
+    ):
+        entropy = cast.circle.seeds[cast.keys.owner]
+        source, card = await find_source(place, {}, entropy, None)
+        async with recovering(connection.home.root, entropy, card, name=home, passphrase=None, source=source) as made:
+            return made[1]
+
+
+class Recoveries:
+    """Recovers from copies of media, on computers that have no network and are thrown away afterwards."""
+
+    def __init__(self, cast: Cast, shelf: Shelf) -> None:
+        self._cast = cast
+        self._shelf = shelf
+        self._known: dict[Hashable, Recovery] = {}
+        self.computers = set[str]()
+        """The computers that were used for a recovery."""
+
+    async def of(self, copy: Medium) -> Recovery:
+        """Return what a new computer gets from a medium. Each content is tried only once."""
+        if (fingerprint := copy.fingerprint) not in self._known:
+            self._known[fingerprint] = await self._try(copy)
+        return self._known[fingerprint]
+
+    async def content_blocks(self, medium: Medium) -> set[bytes]:
+        """Return the large blocks of the files that a medium would give a new computer if it had no damage."""
+        cast, versions = self._cast, (await self.of(medium.copy())).files.values()
+        cast.platters.in_objects(medium.objects)  # the oracle opens only the blocks that were seen on a disk
+        blocks = (block for one in versions for block in cast.oracle.blocks_of(one))
+        return {one for one in blocks if len(cast.platters.payloads[one]) >= _CONTENT_SIZE_MIN}
+
+    async def _try(self, copy: Medium) -> Recovery:
+        cast = self._cast
+        home = cast.add_computer(_TRIAL_DESK)
+        self.computers.add(home)
+        cast.lost.add(home)
+        cast.do_without_daemon(home)
+        if cast.plan.friends:
+            cast.set_offline(home, offline=True)
+        outcome = await cast.command(Command(home), partial(self._read_all, home, self._shelf.plug(copy, home)))
+        if isinstance(outcome, Recovery):
+            cast.reached.note(Seen.TARGET_RECOVERED)
+            return outcome
+        return Recovery(outcome.message if outcome else "the command did not end")
+
+    async def _read_all(self, home: str, place: str, connection: HomeConnection) -> Recovery:
+        found = Recovery(is_complete=(await recover_from(self._cast, home, place, connection)).complete)
+        readable = dict[Cap, bool]()
+
+        async def is_readable(version: VersionEntry) -> bool:
+            if version.cap not in readable:
+                readable[version.cap] = await can_read(connection, version)
+            return readable[version.cap]
+
+        async for view in (await connection.contents()).scan_all():
+            found.files |= {file_of(one): one for one in view.versions if await is_readable(one)}
+            found.removed |= {*map(file_of, view.removed)} - {*map(file_of, view.versions)}
+        for snapshot in await list_snapshots(connection):
+            try:
+                contents = await (await look_back(connection, snapshot, snapshot.prefix)).shown()
+                shown = [view.current async for view in contents.scan("") if view.current]
+            except CapsaError:
+                continue
+            if all([await is_readable(one) for one in shown]):
+                found.snapshots[snapshot.id] = {file_of(one): one for one in shown}
+        return found

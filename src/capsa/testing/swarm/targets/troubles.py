@@ -1,0 +1,255 @@
+"""What happens to media, computers and friends. Each act returns whether it happened."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Iterable
+from functools import partial
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.revoke import revoke
+from capsa.api.targets.listing import list_targets
+from capsa.api.targets.tasks import AddedTarget
+from capsa.core.bucket.objects import OBJECTS, parse_name
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.ids import format_id
+from capsa.core.schedule import DAY
+from capsa.core.targets.layout import DESCRIPTOR, STATES
+from capsa.stores.targets.directory import UNFINISHED
+from capsa.testing.swarm.targets.media import Damage, Harm, Medium, Shelf
+from capsa.testing.swarm.targets.owner import Owner
+from capsa.testing.swarm.targets.recoveries import Recoveries
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.cast import QUICK, Cast, Command
+from capsa.testing.swarm.years.plans import Seen
+
+_REQUESTS_MAX: Final = 60
+_SECTOR_SIZE: Final = 32
+"""Smaller than a real sector, as the files are: it must fit into the summary of a small segment."""
+_NOTICED_SECONDS: Final = 2 * QUICK.repair_after
+"""Within which the members count no copies on a lost computer any more."""
+
+
+class Troubles:
+    """Damages, fills, clones and empties media; loses computers and friends."""
+
+    def __init__(self, cast: Cast, shelf: Shelf, recoveries: Recoveries, owner: Owner) -> None:
+        self._cast = cast
+        self._shelf = shelf
+        self._recoveries = recoveries
+        self._owner = owner
+        self._strays = set[str]()
+        self.has_harmed = False
+        """Whether a medium has lost data: by damage, by being emptied, or by being replaced with an older clone."""
+
+    def end_all(self) -> None:
+        """End the faults that can end. Damage stays, and of a disk and its clone only the one in use is kept."""
+        for medium in self._shelf:
+            self._shelf.pull(medium)
+            medium.quota, medium.is_down = float("inf"), False
+            for name in self._strays:
+                medium.objects.pop(name, None)
+        for home in self._cast.living:
+            self._shelf.pull_all(home)
+        self._shelf.clones.clear()
+
+    # --- absence
+
+    async def pull(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Unplug all disks of a computer."""
+        return self._shelf.pull_all(how.home)
+
+    async def unplug(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Unplug all disks of a computer at one of its next requests to them."""
+        places, left = self._cast.circle.places(how.home), chance.randrange(_REQUESTS_MAX)
+
+        def count(method: str, name: str) -> None:
+            nonlocal left
+            if (left := left - 1) < 0:
+                self._shelf.pull_all(how.home)
+
+        places.on_request = count
+        self._shelf.will_be_pulled.add(how.home)
+        return bool(places.mounted)
+
+    async def toggle_outage(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Let a bucket's service fail all requests, or answer them again."""
+        medium.is_down = not medium.is_down
+        return True
+
+    async def pass_days(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Let the period of the targets' bins pass, or so many days that targets are overdue."""
+        self._cast.sleep(chance.choice((2, 2, 20)) * DAY)
+        return True
+
+    # --- space
+
+    async def fill(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Leave little free space on a medium."""
+        medium.quota = sum(map(len, medium.objects.values())) + chance.choice((0, 3000, 15_000, 40_000))
+        return True
+
+    async def enlarge(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Give a medium enough space again."""
+        was_limited, medium.quota = medium.quota < float("inf"), float("inf")
+        return was_limited
+
+    # --- damage
+
+    async def empty(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Delete all objects of a bucket, as a lifecycle rule does."""
+        had_any = bool(medium.objects)
+        self.has_harmed = True
+        medium.objects.clear()
+        medium.damage, medium.unaware = [], set(self._cast.living)
+        return had_any
+
+    async def add_stray(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Put a file among the states that capsa did not write: with the highest number, or with an unknown prefix."""
+        if not (states := _names_in(medium, STATES)):
+            return False
+        folder, _, name = chance.choice(states).rpartition("/")
+        prefix, _, time = name.split("-")
+        prefix, number = chance.choice(((prefix, 10**10 - 1), (prefix, 10**10 - 1), (chance.randbytes(8).hex(), 1)))
+        self._strays.add(stray := f"{folder}/{prefix}-{number:010}-{time}")
+        medium.objects[stray] = chance.randbytes(100)
+        return True
+
+    async def damage(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Damage the descriptor, a state, a segment or its summary; check what that alone costs a recovery."""
+        segments, states = _names_in(medium, OBJECTS), [*set(_names_in(medium, STATES)) - self._strays]
+        if not segments or not states:
+            return False
+        harm, block = chance.choice((Harm.ROT, Harm.BAD_SECTOR)), b""
+        what = chance.choice(("descriptor", "state", "summary", "segment", "content", "content", "content"))
+        if what == "descriptor":
+            name, start = DESCRIPTOR, 40
+        elif what == "state":
+            name, start = max(states), 40
+        elif what == "summary":
+            name = chance.choice(segments)
+            parsed = parse_name("/".join(name.split("/")[-2:]))
+            assert parsed is not None
+            start = parsed.segment_size
+        elif what == "segment":
+            name, start, harm = chance.choice(segments), 0, Harm.LOSS
+        elif blocks := await self._content_blocks(medium, segments):
+            name, block = chance.choice(blocks)
+            start = medium.objects[name].index(payload := self._cast.platters.payloads[block]) + len(payload) // 2
+        else:
+            return False
+        if any(one.name == name for one in medium.damage) or name not in medium.objects:
+            return False
+        size = {Harm.ROT: 1, Harm.BAD_SECTOR: _SECTOR_SIZE, Harm.LOSS: len(medium.objects[name])}[harm]
+        self.has_harmed = True
+        medium.damage.append(damage := Damage(harm, name, range(start, start + size)))
+        self._cast.tell(f"  {what} {name.rpartition('/')[2][:28]}: {harm}")
+        if harm is not Harm.LOSS:
+            await self._check_salvage(medium, damage, block, is_state=what == "state")
+        return True
+
+    async def _content_blocks(self, medium: Medium, segments: Iterable[str]) -> list[tuple[str, bytes]]:
+        """Return the large blocks of files in some segments, each with the name of its segment."""
+        platters, content = self._cast.platters, await self._recoveries.content_blocks(medium)
+        found = ((name, block) for name in segments for block in platters.in_objects({name: medium.objects[name]}))
+        return sorted(one for one in found if one[1] in content)
+
+    async def _check_salvage(self, medium: Medium, damage: Damage, block: bytes, *, is_state: bool) -> None:
+        """Check that a recovery gets all files that do not need the damaged block.
+
+        Without the newest state, it may fall back to an earlier one, but must then say that it is incomplete.
+        """
+        before, after = await self._recoveries.of(medium.copy()), await self._recoveries.of(medium.copy([damage]))
+        if before.failure:
+            return
+        self._cast.platters.in_objects(medium.objects)
+
+        def is_spared(version: VersionEntry) -> bool:
+            return block not in self._cast.oracle.blocks_of(version)
+
+        missing = sorted(file[0] for file, one in before.files.items() if file not in after.files and is_spared(one))
+        spared = (one for one, files in before.snapshots.items() if all(map(is_spared, files.values())))
+        missing += [f"snapshot {one[:8]}" for one in spared if one not in after.snapshots]
+        if is_state and after.failure:
+            prefix = damage.name.split("-")[-3].rpartition("/")[2]
+            if sum(f"/{prefix}-" in one and one not in self._strays for one in _names_in(medium, STATES)) < 2:
+                return  # there is no earlier state
+        elif is_state and not after.is_complete:
+            missing = []
+        if missing:
+            result = f"fails: {after.failure}" if after.failure else f"lacks {', '.join(missing)}"
+            violated(Invariant.RECOVERY_SALVAGES, f"after '{damage.harm}' in {damage.name}, a recovery {result}")
+        self._cast.reached.note(Seen.SALVAGED)
+
+    # --- clones
+
+    async def clone(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Copy a disk's files to another disk."""
+        if not medium.objects or medium.name in self._shelf.clones:
+            return False
+        self._shelf.clones[medium.name] = medium.copy()
+        return True
+
+    async def use_clone(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Add the clone beside the original, which must stay a target; or else use it in the original's place."""
+        cast, shelf = self._cast, self._shelf
+        if (clone := shelf.clones.get(medium.name)) is None:
+            return False
+        if chance.random() < 0.4:
+            self.has_harmed = True
+            shelf.pull(medium)
+            shelf.media[medium.name], shelf.clones[medium.name] = clone, medium
+            return await self._owner.swap(how, clone, chance)
+        if not isinstance(
+            await self._owner.add_target(how.home, shelf.plug(medium, how.home), medium.name), AddedTarget
+        ):
+            return False
+        place, name = shelf.plug(clone, how.home, mount="/media/clone"), chance.choice(("", "clone"))
+        added = await self._owner.add_target(how.home, place, name)
+        listed = await cast.command(Command(how.home), list_targets)
+        shelf.pull(clone)
+        if isinstance(listed, list) and (medium.name, medium.location) not in {(t.name, t.location) for t in listed}:
+            violated(Invariant.TARGETS_KEPT, f"{how.home} added a clone, and no longer lists {medium.name}")
+        if not isinstance(added, AddedTarget):
+            cast.reached.note(Seen.CLONE_REFUSED)
+        return True
+
+    # --- computers
+
+    async def lose(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Lose a computer, but not its disks."""
+        self._shelf.pull_all(how.home)
+        await self._lose(how.home)
+        return True
+
+    async def lose_friend(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Lose the computer of the only friend, and revoke that friend."""
+        if not (friends := self._cast.friends):
+            return False
+        await self._lose(friends[0])
+        await self.revoke(how.home, friends[0])
+        return True
+
+    async def revoke(self, home: str, lost: str) -> None:
+        """Revoke a lost computer of the owner, or the friend whose computer is lost."""
+        cast = self._cast
+        subject = cast.node(lost) if lost in cast.computers else cast.circle.members[lost].keys.owner
+        await cast.command(Command(home), partial(_revoke, name=format_id(subject)))
+        cast.revoked.add(lost)
+
+    async def _lose(self, home: str) -> None:
+        self._cast.lost.add(home)
+        await self._cast.cut_power(home)
+        if self._cast.plan.friends:
+            await asyncio.sleep(_NOTICED_SECONDS)
+
+
+async def _revoke(connection: HomeConnection, name: str) -> object:
+    return await revoke(connection, name)
+
+
+def _names_in(medium: Medium, folder: str) -> list[str]:
+    """Return the names of the finished files in all folders of a medium that are called so."""
+    return sorted(name for name in medium.objects if name.split("/")[-2] == folder and not name.endswith(UNFINISHED))

@@ -1,0 +1,41 @@
+"""The lives of the workload of years in which an owner relies on targets."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.reports import format_account
+from capsa.testing.swarm.workloads import WORKLOADS, YEARS
+from capsa.testing.swarm.years.plans import Feature
+from capsa.testing.swarm.years.sentences import named_targets
+
+
+def test_a_third_of_the_seeds_have_no_members_and_half_have_targets():
+    plans = [WORKLOADS[YEARS].draw(seed) for seed in range(48)]
+    assert sum(not plan.friends for plan in plans) == 16
+    assert sum(bool(plan.media) or Feature.TARGET in plan.features for plan in plans) == 24
+
+
+@pytest.mark.parametrize(
+    ("sentence", "named"),
+    [
+        ("Your 3 files are safe on usb, as of 09:00, and on nas, as of Tuesday.", {"usb": None, "nas": None}),
+        ("Your file is safe at ben's. Also on usb, as of 1 January.", {"usb": None}),
+        ("usb is full. Your 2 files are also on usb, as of 09:00, without the latest changes.", {"usb": None}),
+        ("Your 2 files are safe at ben's. 1 of 2 files is also on usb, as of 09:00.", {"usb": 1}),
+        ("Your files are safe at ben's. Some files are also on usb, as of 09:00.", {}),
+        ("Your 2 files are safe at ben's and on another computer of yours.", {}),
+        ("Only earlier versions are on usb, as of 09:00.", {}),
+    ],
+)
+def test_a_status_is_read_as_its_owner_would(sentence, named):
+    assert named_targets(sentence) == named
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", [23, 31], ids=["without a daemon", "with a friend"])
+def test_a_seed_is_the_same_each_time(seed):
+    first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
+    assert not first.invariant, format_account(first)
+    assert first.schedule == second.schedule
