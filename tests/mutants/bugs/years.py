@@ -10,14 +10,14 @@ from capsa.testing.swarm.years.plans import Does, YearsPlan
 from tests.mutants.mutant import Edit, Mutant, mutant
 
 
-def _in_order(plan: YearsPlan, *kinds: Does) -> bool:
+def in_order(plan: YearsPlan, *kinds: Does) -> bool:
     """These acts follow each other, and none of them is killed."""
     acts = (act.does for act in plan.acts if not act.steps)
     return all(does in acts for does in kinds)
 
 
 def _a_holder_fails(plan: YearsPlan) -> bool:
-    return plan.copies == 1 and any(_in_order(plan, Does.RECOVER, does) for does in (Does.WIPE, Does.VANISH))
+    return plan.copies == 1 and any(in_order(plan, Does.RECOVER, does) for does in (Does.WIPE, Does.VANISH))
 
 
 def _few_friends(plan: YearsPlan) -> bool:
@@ -25,23 +25,23 @@ def _few_friends(plan: YearsPlan) -> bool:
 
 
 def _a_successor_mirrors(plan: YearsPlan) -> bool:
-    return _in_order(plan, Does.MIRROR, Does.REPLACE, Does.RESTORE, Does.MIRROR)
+    return in_order(plan, Does.MIRROR, Does.REPLACE, Does.RESTORE, Does.MIRROR)
 
 
 def _a_successor_mirrors_without_restoring(plan: YearsPlan) -> bool:
-    return _in_order(plan, Does.MIRROR, Does.REPLACE, Does.MIRROR) and not _in_order(plan, Does.RESTORE)
+    return in_order(plan, Does.MIRROR, Does.REPLACE, Does.MIRROR) and not in_order(plan, Does.RESTORE)
 
 
 def _a_backup_is_left(plan: YearsPlan) -> bool:
-    return _in_order(plan, Does.NIGHT, Does.RECOVER) and not _in_order(plan, Does.RECOVER, Does.NIGHT)
+    return in_order(plan, Does.NIGHT, Does.RECOVER) and not in_order(plan, Does.RECOVER, Does.NIGHT)
 
 
 def _holders_are_revoked(plan: YearsPlan) -> bool:
-    return plan.copies == 1 and any(_in_order(plan, does, Does.REVOKE) for does in (Does.RECOVER, Does.OFFLOAD))
+    return plan.copies == 1 and any(in_order(plan, does, Does.REVOKE) for does in (Does.RECOVER, Does.OFFLOAD))
 
 
 def _a_theft_is_undone(plan: YearsPlan) -> bool:
-    return _in_order(plan, Does.STEAL, Does.RECOVER, Does.REWIND)
+    return in_order(plan, Does.STEAL, Does.RECOVER, Does.REWIND)
 
 
 YEARS: Final[tuple[Mutant, ...]] = (

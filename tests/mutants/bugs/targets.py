@@ -1,0 +1,139 @@
+"""Bugs that show when an owner relies on targets."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.testing.swarm.targets.plans import ends_with_clearance
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.workloads import YEARS as WORKLOAD
+from capsa.testing.swarm.years.plans import Does, Feature, YearsPlan
+from tests.mutants.bugs.years import in_order
+from tests.mutants.mutant import Edit, Mutant, mutant
+
+
+def _is_alone(plan: YearsPlan) -> bool:
+    return bool(plan.media) and not plan.friends
+
+
+def _a_new_target_follows_a_recovery(plan: YearsPlan) -> bool:
+    has_two_media = len({act.medium for act in plan.acts}) > 1
+    return _is_alone(plan) and has_two_media and in_order(plan, Does.RECOVER, Does.ADD) and not plan.has(Does.REPLACE)
+
+
+def _a_restore_meets_damage(plan: YearsPlan) -> bool:
+    return _is_alone(plan) and Feature.NO_LOCAL_COPY in plan.features and in_order(plan, Does.DAMAGE, Does.RESTORE_ALL)
+
+
+def _a_disk_misses_a_backup(plan: YearsPlan) -> bool:
+    return bool(plan.media) and in_order(plan, Does.BACKUP, Does.PULL, Does.BACKUP)
+
+
+TARGETS: Final[tuple[Mutant, ...]] = (
+    mutant(
+        "recovered data is not copied to the other targets",
+        {Invariant.NAMED_PLACES_RECOVER},
+        Edit(
+            "node/targets/update.py",
+            """
+        return {self._config.node, *self._members.revoked_devices(), *carried}
+""",
+            """
+        return {self._config.node, *self._members.revoked_devices()}
+""",
+        ),
+        needs=_a_new_target_follows_a_recovery,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a target still counts for a block that a read has missed",
+        {Invariant.NAMED_PLACES_RECOVER},
+        Edit(
+            "node/targets/site.py",
+            """
+        if data is None and block not in self._struck:
+""",
+            """
+        if data is None and block in self._struck:
+""",
+        ),
+        needs=_a_restore_meets_damage,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a bad sector in the descriptor stops a recovery",
+        {Invariant.RECOVERY_SALVAGES},
+        Edit(
+            "stores/targets/contents.py",
+            """
+        except (FormatError, HomeError, UnreadableError) as error:  # the damage may be in the version
+""",
+            """
+        except (FormatError, HomeError) as error:
+""",
+        ),
+        needs=lambda plan: plan.has(Does.DAMAGE),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a stray name hides the states before it",
+        {Invariant.NAMED_PLACES_RECOVER},
+        Edit(
+            "stores/targets/states.py",
+            '''
+        """Set `newest`. `list_states` has done this."""
+        for name in reversed(self._names):
+''',
+            """
+        for name in self._names[-1:]:
+""",
+        ),
+        needs=lambda plan: in_order(plan, Does.STRAY, Does.BACKUP),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "without a daemon, the bin is never emptied",
+        {Invariant.SPACE_RETURNS},
+        Edit(
+            "node/maintenance.py",
+            """
+            is_collected = await self.collector.collect(discarding=is_daily)
+""",
+            """
+            is_collected = await self.collector.collect(discarding=False)
+""",
+        ),
+        needs=ends_with_clearance,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a target counts for claims that it does not list",
+        {Invariant.NAMED_PLACES_RECOVER},
+        Edit(
+            "core/copies/locations.py",
+            """
+        found[span.claim] = tuple(one for one in candidates if one in listing and not listing[one] & bits)
+""",
+            """
+        found[span.claim] = tuple(one for one in candidates if not listing.get(one, 0) & bits)
+""",
+        ),
+        needs=_a_disk_misses_a_backup,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a file on a target is listed as lacking copies",
+        {Invariant.NO_FALSE_ALARM},
+        Edit(
+            "client/copies/counts.py",
+            """
+        return min(self.durable, self.wanted) if self.is_safe_on_targets else self.wanted
+""",
+            """
+        return self.wanted
+""",
+        ),
+        needs=_is_alone,
+        workload=WORKLOAD,
+    ),
+)
