@@ -254,7 +254,8 @@ def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path
         network.meet()
         file = make_file(tmp_path / "film.mkv", 1)
         network.put("ann", file)
-        cap, size = network.ask("ann", "share", "film.mkv")["cap"], network.ask("ann", "status")["bytes"]
+        # From 0.4.0 on, `share` replaces a page of the catalog. The old page stays in the bin, and gets no new copies.
+        size, cap = network.ask("ann", "status")["bytes"], network.ask("ann", "share", "film.mkv")["cap"]
         network.nodes.pop("ann").kill()
         others = ("ben", "cleo", "dan")
         until(lambda: all(network.ask(name, "status")["bytes"] >= size for name in others), "copies on all others")
