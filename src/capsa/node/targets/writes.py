@@ -14,6 +14,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Protocol
 
+from msgspec import Struct
+
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import is_page_claim
@@ -49,6 +51,20 @@ class NoTargetError(UnreachableError):
         """Whether each target that is there has refused the write for lack of space."""
 
 
+class _StateRun(Struct):
+    """States that writes have added to one target in a row. Only a state of the same run replaces another."""
+
+    states: list[StateName]
+    """The last ones, the oldest first."""
+    is_complete: bool
+    """Whether their updates left nothing out. The last complete state must outlive the incomplete ones after it."""
+
+    def is_continued_by(self, name: StateName, *, is_complete: bool) -> bool:
+        """Whether a state belongs to this run. Its number starts again if an older copy of the disk was put back."""
+        last = self.states[-1]
+        return is_complete == self.is_complete and name.prefix == last.prefix and name.number > last.number
+
+
 class Keeper(Protocol):
     """What is needed of `capsa.node.targets.keeper.TargetKeeper`."""
 
@@ -70,8 +86,8 @@ class TargetWrites(Component):
         self._registry = keeper.registry
         self._locations = keeper.locations
         self._updater = updater
-        self._states: dict[str, list[StateName]] = {}
-        """By the id of a target: the last complete states that writes have added since the node started."""
+        self._runs: dict[str, _StateRun] = {}
+        """By the id of a target."""
 
     async def stage(self, claim: ClaimId, blocks: Sequence[BlockId]) -> None:
         """Find a target that is there, and copy these blocks to it, pending under a claim."""
@@ -146,10 +162,11 @@ class TargetWrites(Component):
             await self._keeper.work(Task.UPDATE, site.id, progress)
         except CapsaError as error:
             failure = error
+        name = parse_state_name(self._registry.get(site.id).state)
         if not await self._has(site.id, head, claims) or await self._lacks_pages(progress):
             raise failure or _incomplete()
-        if not progress.lacking:  # the last complete state must stay
-            await self._thin_states(site)
+        if name is not None:
+            await self._thin_states(site, name, is_complete=progress.is_finished)
 
     async def _hold_all(self, site: Site) -> None:
         await self._keeper.work(Task.UPDATE, site.id, progress := Progress())
@@ -175,22 +192,18 @@ class TargetWrites(Component):
                 return True
         return False
 
-    async def _thin_states(self, site: Site) -> None:
+    async def _thin_states(self, site: Site, name: StateName, *, is_complete: bool) -> None:
         """Note the state of a write, and delete those of earlier writes that it replaces."""
-        record, states = self._registry.get(site.id), self._states.setdefault(site.id, [])
-        name = parse_state_name(record.state)
-        # A task that has the turn may be long, and may have written that state. The next write thins instead.
-        if name is None or name in states or site.turn.locked():
+        run = self._runs.get(site.id)
+        if run and name in run.states:
             return
-        if states and (states[-1].prefix != name.prefix or states[-1].number >= name.number):
-            states.clear()  # the target was emptied, or an older copy of its disk was put back
-        states.append(name)
-        replaced = replaced_write_states(states)
-        del states[:-SPARE_STATES]
-        async with site.turn:
-            with suppress(CapsaError):  # a collection thins what is left
-                for one in replaced:
-                    await site.requests.delete(str(one))
+        if run is None or not run.is_continued_by(name, is_complete=is_complete):
+            run = self._runs[site.id] = _StateRun([], is_complete)
+        replaced = replaced_write_states([*run.states, name])
+        run.states = [*run.states, name][-SPARE_STATES:]
+        with suppress(CapsaError):  # a collection thins what is left
+            for one in replaced:
+                await site.requests.delete(str(one))
 
 
 def _incomplete() -> IntegrityError:
