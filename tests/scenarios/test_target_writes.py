@@ -9,11 +9,12 @@ import pytest
 
 from capsa.api.files import put
 from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.tasks import run_task
 from capsa.client.commit import holders
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.bucket.objects import OBJECTS
-from capsa.core.control.targets import AddTarget, TargetAdded
+from capsa.core.control.targets import AddTarget, TargetAdded, Task
 from capsa.core.targets.layout import DESCRIPTOR, STATES
 from capsa.core.targets.state import state_key
 from capsa.testing.world.bucket import Trouble
@@ -179,6 +180,20 @@ def test_a_full_drive_refuses_a_write_and_still_takes_one_that_fits(tmp_path, mo
         desk.usb.quota *= 100
         await desk.put("b/k", noise(200_000))
         assert await desk.recovered() == await desk.run("ann", state_of)
+
+    at_desk(tmp_path, main)
+
+
+def test_the_space_of_a_refused_upload_can_be_freed_at_once(tmp_path):
+    async def main(desk):
+        await desk.put("b/k", b"old")
+        before = desk.usb.size
+        desk.usb.quota = before + 2_500_000
+        assert "is full" in await desk.refusal(lambda program: program.put("b/k", noise(4_000_000)))
+        assert desk.usb.size > before + 500_000
+        [line] = await desk.run("ann", lambda program: ask_targets(program.connection))
+        await desk.run("ann", lambda program: run_task(program.connection, Task.EMPTY, line.id))
+        await desk.put("b/k", noise(1_800_000)[::-1])
 
     at_desk(tmp_path, main)
 
