@@ -56,8 +56,8 @@ def test_a_folder_is_lost_with_all_in_it_until_the_one_above_was_synced() -> Non
         disk.open("f/b", create=True).sync()
         for folder in ("f/g", "f"):
             disk.sync_folder(folder)
-        assert disk.names("f") == ["b"]
-        assert disk.names("") == []
+        assert disk.names("f") == ["b", "g"]
+        assert disk.names("") == ["f"]
         found.add(tuple(disk.crash().contents()))
         disk = sim_disk(seed)
         disk.make_folder("f/g")

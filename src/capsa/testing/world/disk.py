@@ -279,7 +279,7 @@ class SimDisk:
 
     def names(self, folder: str) -> list[str]:
         self.check_power()
-        names = [name.rpartition("/") for name in self._seen.names]
+        names = [name.removesuffix("/").rpartition("/") for name in self._seen.names]
         return sorted(name for of, _, name in names if of == folder and name)
 
     def file_status(self, name: str) -> FileStatus | None:

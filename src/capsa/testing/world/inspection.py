@@ -81,7 +81,8 @@ def lose_store(host: Host) -> None:
     """Take the segments and the index from a host that does not run."""
     for folder in ("store", "store/segments"):
         for name in host.disk.names(folder):
-            host.disk.remove(f"{folder}/{name}")
+            if name != "segments":
+                host.disk.remove(f"{folder}/{name}")
         host.disk.sync_folder(folder)
 
 
