@@ -464,6 +464,10 @@ class SegmentStore:
         """The digests of the same owner's other claim parts that keep any of these blocks."""
         return await self._read(self._reading.index.parts_sharing, part, blocks)
 
+    async def parts_keeping(self, owner: OwnerId, blocks: Sequence[BlockId]) -> list[bytes]:
+        """The digests of an owner's claim parts, among which are all that keep any of these blocks."""
+        return await self._read(self._reading.index.parts_keeping, owner, blocks)
+
     async def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
         """The claims on those of `blocks` that are here or damaged, and that only an owner's claims keep."""
         return await self._read(self._reading.index.coverage.claims_on, blocks, owner)

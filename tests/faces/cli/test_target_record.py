@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import shutil
 import time
 
@@ -11,6 +12,7 @@ from capsa.api.backup import run
 from capsa.api.members.loss import foresee
 from capsa.api.runtime import SystemClock
 from capsa.api.targets import addresses
+from capsa.node.targets.locations import TargetLocations
 from tests.faces.cli.disk_owner import FILM, Computer, delete, rot
 from tests.node.network import noise
 
@@ -256,3 +258,73 @@ def test_a_clone_is_refused_as_a_second_target_but_a_moved_disk_is_not(ann):
         assert ann("target", "add", str(clone), "--name", "Office")[0] == 7
         assert ann("target", "add", str(clone))[0] == 0
     assert [one["location"] for one in ann("target", "list")[1]] == [str(clone)]
+
+
+# --- what one feature must not take from another
+
+
+def test_removing_a_target_does_not_rely_on_another_one_that_was_emptied(ann):
+    assert ann("target", "add", str(second := new_disk(ann, "usb2")))[0] == 0
+    ann.back_up("--local-copy", "no")
+    for path in [*second.glob("capsa-target/*/states/*"), *second.glob("capsa-target/*/*/segments/*")]:
+        path.unlink()
+    assert target(ann, "usb2")["condition"] == "emptied"
+    assert ann("target", "remove", "usb")[0] == 0, ann.stderr
+    shutil.rmtree(ann.usb)
+    assert ann.restored_film() == FILM
+
+
+def test_a_forced_removal_fetches_all_that_is_intact(ann):
+    for number in range(12):
+        (ann.docs / f"other{number}").write_bytes(random.Random(number).randbytes(300_000))
+    ann.back_up("--local-copy", "no")
+    rot(ann.usb)
+    assert ann("target", "remove", "usb", "--force")[0] == 0
+    assert "Only usb has 1 file (" in ann.stderr
+
+
+def test_a_recovery_notices_the_gaps_of_a_disk_whose_data_it_has_already(ann):
+    assert ann("target", "add", str(second := new_disk(ann, "usb2")))[0] == 0
+    ann.back_up()
+    delete(second)
+    assert recover(ann, ann.usb, "laptop", "--replaces", "") == 0
+    recover(ann, second, "laptop", "--replaces", "")
+    assert target(ann, "usb2")["condition"] == "damaged" and target(ann, "usb2")["files"] < 2
+
+
+def test_a_disk_is_damaged_if_the_backups_that_were_recovered_from_it_are_gone(ann):
+    ann.back_up()
+    first_states = list(ann.usb.glob("capsa-target/*/states/*"))
+    assert recover(ann, ann.usb, "laptop", "--replaces", "") == 0
+    assert ann("target", "sync")[0] == 0
+    for path in first_states:
+        path.unlink()
+    assert target(ann)["condition"] == "damaged"
+    assert "everything" not in ann.text("status") + ann.text("target", "list")
+
+
+def test_wait_does_not_succeed_while_needed_data_is_lost(ann, tmp_path):
+    ann.back_up()
+    assert recover(ann, ann.usb, "laptop", "--replaces", "") == 0
+    rot(ann.usb)
+    assert ann("verify", "--deep")[0] == 5
+    assert ann("target", "sync")[0] in (0, 1)
+    assert ann("wait", "--timeout", "1s")[0] == 4
+    assert ann("wait", "docs/film", "--timeout", "1s")[0] == 4
+
+
+def test_damage_that_is_met_during_an_update_is_repaired_before_the_update_succeeds(ann, monkeypatch):
+    ann.back_up()
+    note_update = TargetLocations.note_update
+
+    async def lose_the_film_first(locations, site, *arguments):
+        monkeypatch.setattr(TargetLocations, "note_update", note_update)
+        delete(ann.usb)
+        async with site.using((await site.used_prefixes())[0]) as store:
+            await store.compare()
+        await site.report_losses()
+        await note_update(locations, site, *arguments)
+
+    monkeypatch.setattr(TargetLocations, "note_update", lose_the_film_first)
+    assert ann.last("target", "sync")[1]["update"]["repaired"]
+    assert ann("drill", "--all")[0] == 0

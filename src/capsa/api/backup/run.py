@@ -97,11 +97,11 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
 
 async def _find_late_damage(connection: HomeConnection, done: BackupSummary) -> bool:
     """Fail a run whose snapshot has turned out to be damaged, as when compaction found rot; return whether it has."""
-    if done.snapshot is None or done.failed or not (await glance_at_losses(connection)).are_suspected:
+    if done.snapshot is None or done.snapshot.damaged or not (await glance_at_losses(connection)).are_suspected:
         return False
     done.snapshot = await check_snapshot(connection, done.snapshot)
     if done.snapshot.damaged:
-        done.failed, done.failure = 1, DAMAGED
+        done.failed, done.failure = max(1, done.failed), DAMAGED
     return done.snapshot.damaged
 
 
@@ -145,7 +145,8 @@ async def _replace_lost_data(connection: HomeConnection, order: BackupOrder, don
 
     The run fails if its snapshot still cannot be restored after that.
     """
-    if done.failed or not done.targets or not (await glance_at_losses(connection)).are_suspected:
+    has_stored_nothing = done.failed and done.snapshot is None
+    if has_stored_nothing or not done.targets or not (await glance_at_losses(connection)).are_suspected:
         return done
     if done.snapshot is not None and not await _find_late_damage(connection, done):
         return done

@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
+from typing import Final
 
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
+from capsa.api.snapshots.count import count_needed
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.client.copies.counts import VersionCopies, each_copies
@@ -17,9 +19,13 @@ from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.copies.grades import Grade
 from capsa.core.files.names import Spellings
 from capsa.errors import RefusedError, UnknownKindError
 from capsa.runtime import loop_time
+
+_RETRY_SECONDS: Final = 60.0
+"""The pause before a target is updated again, if its last update has failed or has left it incomplete."""
 
 
 async def wait_for_copies(
@@ -31,6 +37,7 @@ async def wait_for_copies(
     on_wait: Callable[[int, int], None] | None = None,
     unless_full: bool = False,
     on_targets: Callable[[Sequence[str], bool], None] = lambda names, have_all: None,
+    on_failure: Callable[[str], None] = lambda sentence: None,
 ) -> int:
     """Wait until these files, or all that this home stored or inherited, have their copies; return how many lack some.
 
@@ -39,8 +46,9 @@ async def wait_for_copies(
     also ends once holders are out of space and no copy is being sent. Raises `RefusedError` if the home was restored
     from a disk image, and no node runs in it.
 
-    While the network has no other node, one target on another disk is enough. Then only `on_targets` is called: with
-    the targets that are waited for, and with those that have everything.
+    While the network has no other node, one target on another disk is enough. Then `on_targets` is called instead: with
+    the targets that are waited for, and with those that have everything. `on_failure` gets each reason why the update of
+    a target has failed, once.
     """
     link, home, waiting = connection.link, connection.home.node, []
     if keys:
@@ -49,7 +57,7 @@ async def wait_for_copies(
     elif not unless_full:  # a disk image learns from the members that it stored more; a backup has asked them already
         with suppress(UnknownKindError):
             await link.ask(HearAll(), HeardAll)
-    if (left := await _wait_for_targets(connection, waiting, timeout, on_targets)) is not None:
+    if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
     short, may_disregard = 0, not keys and connection.opened is not None
     async for last in looks(timeout):
@@ -84,20 +92,31 @@ async def _wait_for_targets(
     versions: Sequence[VersionEntry],
     timeout: float | None,
     on_targets: Callable[[Sequence[str], bool], None],
+    on_failure: Callable[[str], None],
 ) -> int | None:
     """Update targets as they are plugged in, until these versions, by default all, are on one; return how many are not.
 
     Returns None unless targets take the place of members.
     """
-    short, failed, deadline = None, set[str](), None if timeout is None else loop_time() + timeout
+    short, deadline = None, None if timeout is None else loop_time() + timeout
+    rests_until, reported = dict[str, float](), set[str]()
     async for _ in looks(timeout):
-        if not (await ask_coverage(connection)).replace_members:
+        if not (coverage := await ask_coverage(connection)).replace_members:
             return None
         lines = await ask_targets(connection)
-        if due := [line.id for line in lines if not line.is_current and line.id not in failed]:
+        behind = (line.id for line in lines if not (line.is_current and line.id in coverage.complete))
+        updates = []
+        if due := [target for target in behind if loop_time() >= rests_until.get(target, loop_time())]:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(deadline):
-                    failed |= {one.id for one in await update_targets(connection, due) if one.state == "failed"}
+                    updates = await update_targets(connection, due)
+        were_current = {line.id for line in lines if line.is_current}
+        for update in updates:
+            if update.state == "failed" or (update.state == "current" and update.id in were_current):
+                rests_until[update.id] = loop_time() + _RETRY_SECONDS
+            if update.state == "failed" and update.failure not in reported:
+                reported.add(update.failure)
+                on_failure(f"{update.failure} {update.advice}".rstrip())
         lacking, having = await _locate_on_targets(connection, versions)
         if not lacking:
             on_targets(having, True)
@@ -114,14 +133,20 @@ async def _locate_on_targets(connection: HomeConnection, versions: Sequence[Vers
     Without versions, all of the owner's data counts as one.
     """
     link, lines = connection.link, await ask_targets(connection)
-    coverage = (await ask_summary(link)).targets
+    summary = await ask_summary(link)
+    if not versions and summary.suspects_loss and summary.current is None and connection.opened is not None:
+        await count_needed(connection)  # the missing claims may be needed by nothing
+        summary = await ask_summary(link)
+    coverage = summary.targets
     if not versions:
-        return int(not coverage.has_enough), [line.name for line in lines if line.id in coverage.complete]
+        is_short = summary.suspects_loss or not coverage.has_enough
+        return int(is_short), [line.name for line in lines if line.id in coverage.complete]
     found = await locate_versions(link, versions, home=connection.home.node)
     having = [
         line.name for line in lines if line.id in coverage.complete or all(line.id in one.targets for one in found)
     ]
-    return 0 if coverage.has_enough else sum(not one.has_enough_places for one in found), having
+    short = [one for one in found if not (one.has_enough_places or (coverage.has_enough and one.grade < Grade.UNKNOWN))]
+    return len(short), having
 
 
 async def list_short(connection: HomeConnection) -> AsyncIterator[VersionCopies]:

@@ -231,6 +231,9 @@ async def _update(
     if done.lacking:
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
         return outcome("failed", done.copied, done.repaired, 0, line.failure, advice, elsewhere=done.elsewhere)
+    if line.fault is Condition.DAMAGED:
+        failure, advice = f"{line.name} has lost data during its update.", "Run 'capsa target sync --check'."
+        return outcome("failed", done.copied, done.repaired, 0, failure, advice)
     if done.is_collection_due and may_delete is not None and await may_delete():
         with suppress(CapsaError):  # the next update tries again
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed

@@ -71,7 +71,8 @@ def _find_place(line: TargetLine, summary: GradeSummary) -> Place:
         return Place(line, Extent.SOME_FILES if line.has_data else Extent.NOTHING)
     total = sum(count.files)
     if (share := next((one for one in count.shares if one.target == line.id), None)) is None:
-        return Place(line, Extent.NOTHING, 0, total)
+        has_nothing_to_keep = is_complete and not total and count.worst < Grade.UNKNOWN
+        return Place(line, Extent.EVERYTHING if has_nothing_to_keep else Extent.NOTHING, 0, total)
     if share.files < total:
         extent = Extent.SOME_FILES if share.files else Extent.EARLIER_VERSIONS
     elif share.has_rest and line.is_current:
@@ -96,9 +97,10 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
         has_lost_data = line.condition in (Condition.DAMAGED, Condition.EMPTIED)
         # An update by this computer has recorded all that the target has. A recovery alone does not search its bin.
         is_known = line.is_current and line.listed is not None and line.updated >= line.added
-        return line.is_present and bool(
-            line.failure or has_lost_data or is_known or (line.is_current and line.lacks_other_computers)
-        )
+        if line.is_present and (line.failure or (line.is_current and line.lacks_other_computers)):
+            return True
+        is_within_reach = not line.is_unplugged and line.condition is not Condition.UNREADABLE
+        return is_within_reach and (has_lost_data or (is_known and not line.has_read_error))
 
     return [
         line for line in lines if not was_searched(line) and not (snapshots and set(line.lacks).issuperset(snapshots))
@@ -163,7 +165,9 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
         return "was emptied"
     if place.extent is Extent.UNCHECKED:
         return f"was updated {as_of}, and has not been checked since capsa was upgraded"
-    if line.is_current and not lacks_snapshots and place.files in (None, place.total):
+    has_reservation = line.may_lack_inherited or line.lacks_other_computers
+    has_all_but_reservation = line.is_current and has_reservation and place.files in (None, place.total)
+    if not lacks_snapshots and (place.extent is Extent.EVERYTHING or has_all_but_reservation):
         contents = describe_contents(
             lacks_snapshots=False,
             may_lack_inherited=line.may_lack_inherited,

@@ -12,10 +12,11 @@ from typing import Final
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.locations import TargetRule
 from capsa.core.copies.offload import freed_blocks
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
-from capsa.errors import CapsaError, NoSpaceError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.damage import KnownDamage
@@ -125,17 +126,30 @@ class LocalCopyEviction(Component):
         Then these claims are counted, read and sent to new members like any other data that is only on a target.
         Claims with damaged local blocks are left to repair, unless `for_local_damage`.
         """
+        async for claims in self._doubted_claims(with_local_damage=for_local_damage):
+            await self._rely_for(claims)
+
+    async def has_claims_on_no_node(self) -> bool:
+        """Whether neither this computer nor any member has some claim in full."""
+        async for claims in self._doubted_claims(with_local_damage=True):
+            if claims and len(await self._find_on_nodes(claims)) < len(claims):
+                return True
+        return False
+
+    async def _doubted_claims(self, *, with_local_damage: bool) -> AsyncIterator[Sequence[bytes]]:
+        """Yield, in batches, the claims without a counted copy, and perhaps those with damaged local blocks."""
         after = b""
         while True:
             after, claims = await self._on_disk(self._state.copies.without_copies, after)
             if not after:
                 break
-            await self._rely_for(claims)
-        for damaged in batched(await self._damage.claims_on_local_damage() if for_local_damage else (), LIST_MAX):
-            await self._rely_for(damaged)
+            yield claims
+        for damaged in batched(await self._damage.claims_on_local_damage() if with_local_damage else (), LIST_MAX):
+            yield damaged
 
     async def _rely_for(self, claims: Sequence[bytes]) -> None:
-        having = await self._locations.find_targets(claims)
+        # This computer has the catalog, so a target's blocks are of use even if its own catalog is damaged.
+        having = await self._locations.find_targets(claims, TargetRule(tuple(self._registry.records)))
         on_targets = [claim for claim in claims if not self._registry.records.keys().isdisjoint(having.get(claim, ()))]
         lost = set(on_targets) - await self._find_on_nodes(on_targets)
         for digest in await self._on_disk(self._state.copies.parts_with, sorted(lost)):
@@ -168,9 +182,13 @@ class LocalCopyEviction(Component):
         return sole
 
     async def _only_on(self, target: str) -> AsyncIterator[dict[BlockId, int]]:
-        """Yield the needed blocks that are on a target, and neither here nor on another one, with their sizes."""
+        """Yield the needed blocks that are on a target, and neither here nor on another one, with their sizes.
+
+        Another target that was emptied, or has gone back to an earlier state, is not relied on for any block.
+        """
+        doubted = [one.id for one in self._registry.records.values() if one.listing and one.listing.fault]
         after = b""
-        while sizes := await self._places.only_on(target, after, LIST_MAX):
+        while sizes := await self._places.only_on(target, after, LIST_MAX, doubted):
             after, missing = max(sizes), await self._segments.missing(list(sizes))
             yield {block: sizes[block] for block, _ in await self._segments.covering(missing, self._config.owner)}
 
@@ -179,16 +197,24 @@ class LocalCopyEviction(Component):
         return sum([sum(sizes.values()) async for sizes in self._only_on(target)])
 
     async def fetch_back(self, site: Site, progress: Progress) -> None:
-        """Copy the blocks that only a target has to this disk; raises if that cannot be done for all."""
+        """Copy the blocks that only a target has to this disk; raises at the end if any of them is lost."""
         if await self.size_only_on(site.id) > await self._storage.store.room_to_spare():
             raise NoSpaceError(
                 "Some of your files are only on this target, and do not fit on this computer.",
                 "Add another target first, and update it while both are plugged in.",
             )
+        loss: CapsaError | None = None
         async for sizes in self._only_on(site.id):
             for block, size in sizes.items():
-                await self._storage.store.put(NO_CLAIM, [(block, await self._storage.store.get(block))])
-                progress.copied += size
+                try:
+                    data = await self._storage.store.get(block)
+                except (IntegrityError, NotFoundError) as error:
+                    loss = error
+                else:
+                    await self._storage.store.put(NO_CLAIM, [(block, data)])
+                    progress.copied += size
+        if loss is not None:
+            raise loss
 
     async def give_up(self, target: str) -> None:
         """Rely on a target no longer. The blocks that only it had count as damaged."""

@@ -77,7 +77,7 @@ class TargetKeeper(Component, TaskOwner):
         self.recovery = TargetRecovery(context, peers, replication, registry)
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._recovered = RecoveredComputers(context, peers)
-        self.locations = locations = TargetLocations(context, peers, replication.census, registry)
+        self.locations = locations = TargetLocations(context, peers, replication.census, registry, self._recovered)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
         self.collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
@@ -237,8 +237,7 @@ class TargetKeeper(Component, TaskOwner):
         found, network = await site.states(), self._config.network
         await self._recovered.note(Head.parse(signed, network) for _, state in found.newest for signed in state.heads)
         await self.recovery.recover(site, progress)
-        await self.locations.follow_states(site, found)
-        await self.locations.strike(site.id, sorted(progress.lacking))
+        await self.locations.note_recovery(site, found, progress.lacking)
         self._inheritance_search.wake()
 
     async def _locate_for_writing(self, site: Site, progress: Progress) -> Descriptor:
@@ -277,6 +276,7 @@ class TargetKeeper(Component, TaskOwner):
             await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
             if task.collects:
                 await self.collector.collect(site, bin_days, progress, task)
+            await self._repair_late_damage(site, progress)
         except AbsentError:
             site.is_present = False
             raise
@@ -296,6 +296,14 @@ class TargetKeeper(Component, TaskOwner):
             await self._note_failure(site.id, "")
         elif progress.lacking:
             await self._note_failure(site.id, self._describe_lack(name, progress))
+
+    async def _repair_late_damage(self, site: Site, progress: Progress) -> None:
+        """Update a target once more if an eviction, a compaction or a reader has met damage since its update began."""
+        await site.report_losses(own_prefix=short_id(self._config.node))
+        if self.registry.get(site.id).is_damaged:
+            progress.is_finished = False
+            await self._updater.update(site, progress)
+            await self._eviction.catch_up(site)
 
     def _describe_lack(self, name: str, progress: Progress) -> str:
         if progress.awaited:
@@ -350,8 +358,20 @@ class TargetKeeper(Component, TaskOwner):
         await self._eviction.rely_on_targets(for_local_damage=True)
         return await self._eviction.find_sole_claims(self.registry.get(target).id)
 
+    async def _check_before_removal(self, site: Site) -> None:
+        """Bring a target's record up to date. Raises if there is none, and the target may have the last copy of data."""
+        try:
+            await self._locate(site)
+            await self.locations.follow_states(site, await site.states())
+        except CapsaError as error:
+            record = self.registry.get(site.id)
+            if record.listing is None and record.updated and await self._eviction.has_claims_on_no_node():
+                message = f"{record.name} may have data that is on no computer. {_naming(error, record.name).message}"
+                raise DiskError(message, error.hint) from None
+
     async def _remove(self, site: Site, progress: Progress, *, fetch_back: bool) -> None:
         if fetch_back:
+            await self._check_before_removal(site)
             has_sole_claims = bool(await self.find_sole_claims(site.id))
             try:
                 await self._eviction.fetch_back(site, progress)
@@ -409,6 +429,10 @@ class TargetKeeper(Component, TaskOwner):
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
             if not site.address.is_bucket:
                 await site.locate()
+                if not site.are_states_followed:  # it may have been emptied while it was away
+                    async with site.turn:
+                        await self.locations.follow_states(site, await site.states())
+                    record = self.registry.get(site.id)
             if loop_time() < site.rests_until or (await self.is_current(record) and not is_daily):
                 return
             site.rest_s = next_rest(site.rest_s, loop_time() - site.rests_until)

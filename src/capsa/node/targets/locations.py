@@ -29,10 +29,11 @@ from capsa.core.copies.locations import (
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.targets.layout import parse_state_name
-from capsa.errors import DiskError, NoSpaceError
+from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import live_blocks
 from capsa.node.targets.registry import Listing, TargetRecord, TargetRegistry
 from capsa.node.targets.site import Site
@@ -42,14 +43,24 @@ from capsa.stores.targets.states import AuthenticState, StateListing
 class TargetLocations(Component):
     """The rows of `capsa.node.state.target_parts`, and the fields of each `TargetRecord` that belong to them."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, census: Census, registry: TargetRegistry) -> None:
+    def __init__(
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        census: Census,
+        registry: TargetRegistry,
+        recovered: RecoveredComputers,
+    ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
         self._rows = self._state.target_parts
         self._members = peers.members
         self._census = census
         self._registry = registry
+        self._recovered = recovered
         self._changing = asyncio.Lock()
+        self._unchecked_gaps = defaultdict[str, dict[bytes, int]](dict)
+        """For each target, the gaps of the parts that were struck since the last `recheck` began."""
 
     # --- reading the record
 
@@ -71,9 +82,11 @@ class TargetLocations(Component):
             for one in self._registry.records.values()
         ]
 
-    async def find_targets(self, claims: Sequence[bytes]) -> dict[bytes, tuple[str, ...]]:
+    async def find_targets(
+        self, claims: Sequence[bytes], rule: TargetRule | None = None
+    ) -> dict[bytes, tuple[str, ...]]:
         """Return the ids of the targets that count for each claim, of those claims that the node counts or watches."""
-        if not (rule := self.rule()).usable:
+        if not (rule := rule or self.rule()).usable:
             return {}
         spans = await self._on_disk(self._rows.spans, claims)
         counted = {span.claim for span in spans}
@@ -123,15 +136,61 @@ class TargetLocations(Component):
         """Let the record follow the states that a target has now, if these are others than it had."""
         record = self._registry.get(site.id)
         listing = self._summarize(found.newest, _find_fault(record, found))
-        if listing == record.listing:
-            return
+        if record.listing is None and record.updated:
+            await self._note_earlier_recovery(site, found)
+        if listing != record.listing:
+            await self._follow(site, found, record.listing, listing)
+        site.are_states_followed = True
+
+    async def _note_earlier_recovery(self, site: Site, found: StateListing) -> None:
+        """Note what capsa 0.4.0 has recovered from a target. All that it left of this are the indexes of the stores."""
+        used = await site.used_prefixes()
+        signed = (head for name, state in found.newest if name.prefix in used for head in state.heads)
+        await self._recovered.note(Head.parse(head, self._config.network) for head in signed)
+
+    async def _follow(self, site: Site, found: StateListing, earlier: Listing | None, listing: Listing) -> None:
         async with self._changing:
             whole, with_gaps = _listed_parts(found.newest)
             before = await self._on_disk(self._rows.of_target, site.id)
             # Only an update finds out which blocks a part with gaps lacks, so such a part needs the gaps of one.
             after = {part: before.get(part, 0) for part in whole}
             after |= {part: before[part] for part in with_gaps - whole if before.get(part)}
-            await self._replace(site.id, before, after, listing=listing)
+            is_damaged = self._registry.get(site.id).is_damaged
+            if earlier is not None and not listing.fault and _find_gone_prefixes(earlier.states, found):
+                # The store of another computer is gone or has gone back. That is a loss only if this one relied on it.
+                is_damaged |= await self._are_any_needed(before.keys() - after.keys())
+            await self._replace(site.id, before, after, listing=listing, is_damaged=is_damaged)
+
+    async def _are_any_needed(self, digests: Iterable[bytes]) -> bool:
+        for digest in sorted(digests):
+            part = await self._storage.readable_part(digest)
+            if part is not None and await live_blocks(self._segments, part, self._clock.now()):
+                return True
+        return False
+
+    async def note_recovery(self, site: Site, found: StateListing, unreadable: Collection[bytes]) -> None:
+        """Record what a target has after a recovery from it, which has found some claim parts to be `unreadable`.
+
+        Each listed block is looked up, since the recovery does not miss the blocks that this computer has already.
+        """
+        await self.follow_states(site, found)
+        unusable, missing = dict[bytes, int](), set[BlockId]()
+        for digest in sorted(_listed_parts(found.newest)[0]):
+            if (part := await self._storage.readable_part(digest)) is None:
+                continue
+            gaps = None
+            if digest not in unreadable:
+                with suppress(CapsaError):  # the recovery reports the store that cannot be read
+                    gaps = await self._find_gaps(site, part)
+            if gaps is None:
+                unusable[digest] = bits_of(range(len(part.ids)))
+            else:
+                missing.update(part.ids[index] for index in indexes_of(gaps))
+        await self.strike(site.id, sorted(missing))
+        if unusable:
+            async with self._changing:
+                before = await self._on_disk(self._rows.of_target, site.id)
+                await self._replace(site.id, before, before | unusable, is_damaged=True)
 
     async def note_emptied(self, target: str) -> None:
         """Note that the place of a target answers, and does not have the target."""
@@ -184,7 +243,8 @@ class TargetLocations(Component):
         if not (claims := {claim for _, claim in await self._segments.covering(blocks, self._config.owner)}):
             return
         struck, hit, lost = dict[bytes, int](), set[ClaimId](), set(blocks)
-        for digest, gaps in (await self._on_disk(self._rows.of_parts, await self._parts_with(blocks))).items():
+        digests = await self._segments.parts_keeping(self._config.owner, blocks)
+        for digest, gaps in (await self._on_disk(self._rows.of_parts, digests)).items():
             if target in gaps and (part := await self._storage.readable_part(digest)):
                 needed = (
                     at for at, (block, _, item) in enumerate(part.blocks) if block in lost and item.claim in claims
@@ -202,12 +262,8 @@ class TargetLocations(Component):
                 is_damaged=True,
                 is_catalog_damaged=record.is_catalog_damaged or any(map(is_page_claim, hit)),
             )
+            self._unchecked_gaps[target] |= struck
             await self._census.strike(sorted(claims), {})
-
-    async def _parts_with(self, blocks: Sequence[BlockId]) -> list[bytes]:
-        """Return digests of the owner's parts, among which are all that keep any of these blocks."""
-        some_part = (await self._storage.store.parts(self._config.owner))[:1]
-        return [*some_part, *await self._segments.parts_sharing(some_part[0], blocks)] if some_part else []
 
     # --- updates
 
@@ -217,6 +273,7 @@ class TargetLocations(Component):
         The read makes that index agree with the record, so that the update replaces a damaged block, and only then
         counts it. A block that turns out to be intact takes the place of its lost local copy again.
         """
+        self._unchecked_gaps.pop(site.id, None)
         lost_here = set(await self._storage.tier.known_damaged())
         for digest, gaps in (await self._on_disk(self._rows.of_target, site.id)).items():
             if gaps and (part := await self._storage.readable_part(digest)):
@@ -228,6 +285,7 @@ class TargetLocations(Component):
         """Record the newest `states` of a target after an update.
 
         The `unrecorded` claims are of puts that had not ended, so the catalog in these states does not name them.
+        Damage that a reader has met while the update ran stays on record, since the update may not have repaired it.
         """
         async with self._changing:
             whole, with_gaps = _listed_parts(states)
@@ -240,8 +298,18 @@ class TargetLocations(Component):
             for span in unrecorded:
                 if span.part in after:
                     after[span.part] |= span.bits
-            listing = self._summarize(states)
-            await self._replace(site.id, before, after, listing=listing, is_damaged=False, is_catalog_damaged=False)
+            unchecked = {part: gaps for part, gaps in self._unchecked_gaps[site.id].items() if part in after}
+            for digest, gaps in unchecked.items():
+                after[digest] |= gaps
+            await self._replace(
+                site.id,
+                before,
+                after,
+                listing=self._summarize(states),
+                is_damaged=bool(unchecked),
+                is_catalog_damaged=bool(unchecked) and self._registry.get(site.id).is_catalog_damaged,
+            )
+            site.forget_reported()
 
     async def _find_gaps(self, site: Site, part: ClaimPart) -> int:
         """Return the needed blocks of a part that no store on a target has, as bits by their index."""
@@ -258,13 +326,19 @@ def _listed_parts(states: Sequence[AuthenticState]) -> tuple[set[bytes], set[byt
     return whole, with_gaps
 
 
+def _find_gone_prefixes(expected: Iterable[str], found: StateListing) -> set[str]:
+    """Return the prefixes that have neither the state with one of the `expected` names nor a later one."""
+    newest = {one.name.prefix: one.name.number for one in found.newest}
+    names = (name for name in map(parse_state_name, expected) if name)
+    return {name.prefix for name in names if newest.get(name.prefix, 0) < name.number}
+
+
 def _find_fault(record: TargetRecord, found: StateListing) -> Condition | None:
     """Return what has happened to a target if it lacks the last state that this computer wrote or recovered from."""
     if not record.state and record.listing and record.listing.fault:
         return record.listing.fault  # the listing that had the expected states is gone
     expected = [record.state] if record.state else record.listing.states if record.listing else ()
-    newest = {one.name.prefix: one.name.number for one in found.newest}
-    if all(newest.get(name.prefix, 0) >= name.number for name in map(parse_state_name, expected) if name):
+    if not _find_gone_prefixes(expected, found):
         return None
     prefixes = {name.prefix for name in map(parse_state_name, expected) if name}
     has_states = not prefixes.isdisjoint({*found.authentic, *found.doubtful})

@@ -88,6 +88,8 @@ class Site(Component):
         self.address = address
         """Where it was seen last."""
         self.is_present = False
+        self.are_states_followed = False
+        """Whether this computer's record has followed its states since it was plugged in."""
         self.has_read_error = False
         self.rests_until = -math.inf
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
@@ -112,7 +114,7 @@ class Site(Component):
         self._prefixes: Sequence[str] | None = None
         """The prefixes that readers search; None until the states were listed."""
         self._struck = set[BlockId]()
-        """The damaged blocks that `losses` was told of since the target was last located."""
+        """The damaged blocks that `losses` was told of since the target was last located or updated."""
 
     @property
     def requests(self) -> Requests:
@@ -148,7 +150,7 @@ class Site(Component):
         if found is None or not self.is_present:
             raise failure
         if not was_present:  # what is there now may be an older copy of the disk
-            self.rests_until = -math.inf
+            self.rests_until, self.are_states_followed = -math.inf, False
             self.reopen()
         return found
 
@@ -354,6 +356,10 @@ class Site(Component):
         if lost and self.losses is not None:
             await self.losses.strike(self.id, lost)
         self._struck |= damaged.intersection(lost)
+
+    def forget_reported(self) -> None:
+        """Report all losses again from now on: a block that an update has replaced may be lost a second time."""
+        self._struck = set()
 
 
 def _replaced() -> BucketRefusedError:

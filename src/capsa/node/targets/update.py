@@ -333,8 +333,8 @@ class TargetUpdater(Component):
                 await other.compare()
                 if check:
                     await self.scrub(other, 0, None)
-        await self._locations.recheck(site)
         await site.report_losses(own_prefix=short_id(self._config.node))
+        await self._locations.recheck(site)
 
     async def _find_in_other_stores(self, site: Site, others: Sequence[AuthenticState]) -> set[bytes]:
         """Return `_Copy.in_other_stores`."""

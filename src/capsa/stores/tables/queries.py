@@ -215,6 +215,12 @@ class Queries:
             parts = self._db.execute(sql, (digest, items[-1], items[0])) if items else ()
             return [other for other, first, end in parts if bisect_left(items, first) < bisect_left(items, end)]
 
+    def parts_keeping(self, owner: OwnerId, blocks: Sequence[BlockId]) -> list[bytes]:
+        """Digests of an owner's claim parts, among which are all that keep any of these blocks."""
+        sql = "SELECT digest FROM parts WHERE owner = (SELECT owner FROM owners WHERE id = ?) LIMIT 1"
+        any_part = [row[0] for row in self._db.execute(sql, (owner,))]
+        return [*any_part, *self.parts_sharing(any_part[0], blocks)] if any_part else []
+
     def lost_parts(self) -> list[bytes]:
         """Digests of the claim parts whose records are lost or damaged."""
         return self._column("SELECT digest FROM parts WHERE segment = 0 ORDER BY digest")

@@ -34,7 +34,7 @@ _FIND: Final = "SELECT block, target FROM carray(?) AS asked CROSS JOIN places O
 _BY_BLOCK: Final = (
     "SELECT block, max(size) FROM places WHERE block > ?2 GROUP BY block HAVING {} ORDER BY block LIMIT ?3"
 )
-_ONLY_ON: Final = "total(target = ?1) AND NOT total(target NOT IN (?1, ''))"
+_ONLY_ON: Final = "total(target = ?1) AND NOT total(target <> ?1 AND target NOT IN carray(?4))"
 
 
 class PlaceTable:
@@ -76,9 +76,10 @@ class PlaceTable:
         """Return the next blocks, with their sizes, that are not known to be on a target."""
         return dict(await self._select(_BY_BLOCK.format("NOT total(target = ?1)"), target, after, limit))
 
-    async def only_on(self, target: str, after: bytes, limit: int) -> dict[BlockId, int]:
-        """Return the next blocks, with their sizes, that are on a target and on no other one."""
-        return dict(await self._select(_BY_BLOCK.format(_ONLY_ON), target, after, limit))
+    async def only_on(self, target: str, after: bytes, limit: int, doubted: Collection[str] = ()) -> dict[BlockId, int]:
+        """Return the next blocks, with their sizes, that are on a target and on no other one but the `doubted`."""
+        disregarded = apsw.carray((NOWHERE, *doubted))
+        return dict(await self._select(_BY_BLOCK.format(_ONLY_ON), target, after, limit, disregarded))
 
     async def add(self, target: str, sizes: Mapping[BlockId, int]) -> None:
         """Note, durably, that a target has these blocks."""

@@ -61,8 +61,13 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             targets[:] = names
             screen.note(safe_line(f"Waiting for a target to be plugged in and updated: {', '.join(names)}."))
 
+    def show_failure(sentence: str) -> None:
+        screen.note(safe_line(sentence))
+
     async with at_home(options, keys=True, members=True) as context:
-        short = await wait_for_copies(context, keys, timeout, on_file=show, on_wait=announce, on_targets=show_targets)
+        short = await wait_for_copies(
+            context, keys, timeout, on_file=show, on_wait=announce, on_targets=show_targets, on_failure=show_failure
+        )
         if short and not keys and not targets:
             versions = 0
             async for copies in list_short(context):
