@@ -280,7 +280,10 @@ def test_a_forced_removal_fetches_all_that_is_intact(ann):
     ann.back_up("--local-copy", "no")
     rot(ann.usb)
     assert ann("target", "remove", "usb", "--force")[0] == 0
-    assert "Only usb has 1 file (" in ann.stderr
+    assert "usb has lost 1 block that no other place has" in ann.stderr
+    shutil.rmtree(ann.usb)
+    assert ann("restore", "docs", "-o", str(out := ann.docs.with_name("out")))[0] != 0
+    assert len(list(out.glob("docs/*"))) == len(list(ann.docs.iterdir())) - 1
 
 
 def test_a_recovery_notices_the_gaps_of_a_disk_whose_data_it_has_already(ann):

@@ -302,8 +302,8 @@ async def remove_target(
             hint = f"{error.hint} If it is permanently lost, add --force.".lstrip()
             raise type(error)(f"{sole_copies} {error.message}".lstrip(), hint) from None
         await run_task(connection, Task.ABANDON, line.id)
-        if sole_copies:
-            on_loss(f"{sole_copies} A backup stores again what is still in your folders.")
+        if loss := sole_copies or (f"{error.message} {error.hint}" if isinstance(error, IntegrityError) else ""):
+            on_loss(f"{loss} A backup stores again what is still in your folders.")
     return target
 
 

@@ -16,6 +16,7 @@ from capsa.core.copies.locations import TargetRule
 from capsa.core.copies.offload import freed_blocks
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
+from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
@@ -203,18 +204,21 @@ class LocalCopyEviction(Component):
                 "Some of your files are only on this target, and do not fit on this computer.",
                 "Add another target first, and update it while both are plugged in.",
             )
-        loss: CapsaError | None = None
+        lost = 0
         async for sizes in self._only_on(site.id):
             for block, size in sizes.items():
                 try:
                     data = await self._storage.store.get(block)
-                except (IntegrityError, NotFoundError) as error:
-                    loss = error
+                except (IntegrityError, NotFoundError):
+                    lost += 1
                 else:
                     await self._storage.store.put(NO_CLAIM, [(block, data)])
                     progress.copied += size
-        if loss is not None:
-            raise loss
+        if lost:
+            raise IntegrityError(
+                f"The target has lost {count_of(lost, 'block')} that no other place has.",
+                "'capsa verify' names the files.",
+            )
 
     async def give_up(self, target: str) -> None:
         """Rely on a target no longer. The blocks that only it had count as damaged."""
