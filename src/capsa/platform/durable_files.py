@@ -185,6 +185,24 @@ def forget_cached(descriptor: int, start: int, stop: int) -> None:
         os.posix_fadvise(descriptor, start, stop - start, os.POSIX_FADV_DONTNEED)
 
 
+def read_from_drive(descriptor: int, offset: int, size: int) -> bytes:
+    """Return up to `size` bytes from an `offset` of a synced file, and not from the system's cache.
+
+    Both are multiples of 4096. A file system that keeps very small files among its metadata, as NTFS and Btrfs do,
+    may still answer for these from memory.
+    """
+    if sys.platform == "win32":
+        return windows.retry_while_held(lambda: windows.read_unbuffered(descriptor, offset, size))
+    else:
+        if sys.platform == "darwin":
+            from capsa.platform.macos.cache import evict
+
+            evict(descriptor, offset + size)
+        else:
+            forget_cached(descriptor, offset, offset + size)
+        return read_at(descriptor, offset, size)
+
+
 def retry_while_held(operation: Callable[[], R]) -> R:
     """Run an operation on a file. On Windows, repeat it for 2.5 seconds while another program holds the file.
 

@@ -145,8 +145,73 @@ async def test_an_object_that_was_unreadable_as_a_whole_is_kept_and_taken_in_lat
         await store.hold()
         await compact_all(store)
         assert store.skipped_objects == {name}
-        drive.unreadable.clear()
+        gets = drive.requests["get"]
         await store.compare()
+        assert drive.requests["get"] - gets <= 1, "only the marker is read"
+        drive.unreadable.clear()
+        await check(store)
+        await check_has(store, blocks)
+
+
+def spoil_tail(drive, name):
+    for offset in range(len(drive.objects[name]) // 2, len(drive.objects[name]) + SECTOR_SIZE, SECTOR_SIZE):
+        drive.spoil(name, offset)
+
+
+@virtual
+async def test_records_that_a_read_error_has_hidden_are_kept_and_found_by_a_check(drive):
+    async with opened(drive) as store:
+        blocks = await keep(store)
+    spoil_tail(drive, name := object_with(drive, blocks[0]))
+    async with opened(drive) as store:
+        assert blocks[-1][0] in await store.missing(ids_of(blocks))
+        drive.unreadable.clear()
+        await store.hold()
+        await store.settle_pending()
+        await store.discard(ids_of(blocks[:5]), 2.0**40)
+        await store.flush()
+        await compact_all(store)
+        assert name in drive.objects
+        await check(store)
+        await check_has(store, blocks[5:])
+        assert await store.part((await store.parts())[0]) and not await store.partial_objects()
+
+
+@virtual
+async def test_a_search_finds_hidden_records_between_bad_sectors(drive):
+    async with opened(drive) as store:
+        blocks = await keep(store)
+    spoil_tail(drive, object_with(drive, blocks[0]))
+    async with opened(drive, may_write=False) as store:
+        drive.unreadable.clear()
+        drive.spoil_block(blocks[-2])
+        await store.search_partial_objects()
+        assert await store.missing(ids_of(blocks)) == [blocks[-2][0]]
+        assert await store.partial_objects()
+
+
+@virtual
+async def test_a_check_finds_the_rest_of_an_object_whose_copy_was_interrupted(drive):
+    async with opened(drive) as store:
+        blocks = await keep(store)
+    whole = drive.objects[name := object_with(drive, blocks[0])]
+    drive.objects[name] = whole[: len(whole) // 2]
+    async with opened(drive, may_write=False) as store:
+        drive.objects[name] = whole
+        await store.compare()
+        await check_has(store, blocks)
+
+
+@pytest.mark.parametrize("fault", ["a stray marker", "an unreadable folder"])
+@virtual
+async def test_a_reader_ignores_the_markers(drive, fault):
+    async with opened(drive) as store:
+        blocks = await keep(store)
+    if fault == "a stray marker":
+        drive.objects["writers/v2-x"] = b""
+    else:
+        drive.trouble = lambda method, name: Trouble.REFUSED if name.startswith("writers") else None
+    async with opened(drive, may_write=False) as store:
         await check_has(store, blocks)
 
 

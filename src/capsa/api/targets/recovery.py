@@ -45,7 +45,7 @@ class TargetSource:
         if done.may_lack_newer:
             notes = [
                 f"The last update of {line.name} that can be read is from {show_moment(done.as_of)}, {age} ago."
-                " It may have a later update, whose state cannot be read. If you have another target, run"
+                " It may have a later update that cannot be read. If you have another target, run"
                 " 'capsa recover --from' with that one, too."
             ]
         else:
@@ -86,7 +86,7 @@ async def find_target_source(
             "give that folder instead.",
         )
     requests = Requests(places.open(address, descriptor.folder), SystemClock(), SystemEntropy())
-    listing = await list_states(requests, state_key(keys))
+    listing = await list_states(requests, state_key(keys), salvaging=True)
     if not listing.authentic and not listing.doubtful:
         raise NotFoundError(
             "No backup to this target was ever finished.", "Recover from another target, or from a member."

@@ -155,6 +155,11 @@ def salvage_records(name: ObjectName, data: bytes) -> tuple[list[Record], int]:
     return records, offset
 
 
+def are_all_records(name: ObjectName, records: Iterable[Record]) -> bool:
+    """Whether these records of an object fill its segment, so that it has no others."""
+    return SEGMENT_HEADER_SIZE + sum(record_size(one.header.length) for one in records) >= name.segment_size
+
+
 def record_cuts(records: Iterable[Record], start: int, stop: int) -> list[int]:
     """Return the ascending offsets that divide a range of an object so that the payload of each record is one piece."""
     edges = (edge for record in records for edge in (record.start, record.stop) if start < edge < stop)

@@ -26,7 +26,9 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
-from capsa.stores.targets.states import States
+from capsa.stores.bucket.base import BucketError
+from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.states import States, list_states
 from capsa.stores.targets.store import TargetStore
 
 
@@ -89,19 +91,34 @@ class TargetRecovery(Component):
         self._registry = registry
 
     async def recover(self, site: Site, progress: Progress) -> None:
-        """Take in the stores of all computers on a target. Nothing is written there."""
-        heads, listing = list[Head](), await site.states()
+        """Take in the stores of all computers on a target. Nothing is written there.
+
+        A store that fails is skipped, unless all of them do.
+        """
+        heads, failures = list[Head](), list[BucketError]()
+        listing = await list_states(site.requests, self._registry.key, salvaging=True)
+        site.reopen()  # so that what an earlier recovery could not read is tried again
         progress.skipped.update(map(str, listing.rejected_newer))
         progress.may_lack_newer = bool(listing.rejected_newer)
         for prefix, states in listing.authentic.items():
             if states.newest:  # not in `take_in`: a stolen computer must not silence the one that updates its prefix
                 await self._last_count.acknowledge(states.newest.state.acknowledged)
-            async with site.using(prefix) as store:
-                await store.compare()
-                heads += await self._take_in(site, store, states, progress)
-                progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
+            try:
+                async with site.using(prefix) as store:
+                    await store.compare()
+                    await store.salvage_again()
+                    heads += await self._take_in(site, store, states, progress)
+                    progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
+            except AbsentError:
+                raise
+            except BucketError as error:
+                failures.append(error)
+                progress.skipped.add(prefix)
+                progress.may_lack_newer = True
+        if failures and len(failures) == len(listing.authentic):
+            raise failures[0]
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
-        if not progress.lacking and not self._registry.get(site.id).updated:
+        if not failures and not progress.lacking and not self._registry.get(site.id).updated:
             unasked, discoveries = tuple(sorted(progress.unasked)), (await self._last_count.recall()).discoveries
             await self._registry.change(
                 site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
@@ -114,6 +131,7 @@ class TargetRecovery(Component):
         in for good, and its prefix could be deleted later.
         """
         store.check_fully_listed()
+        await store.salvage_again()
         return await self._take_in(site, store, states, progress)
 
     async def _take_in(self, site: Site, store: StoreWithReleases, states: States, progress: Progress) -> list[Head]:

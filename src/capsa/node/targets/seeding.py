@@ -20,6 +20,8 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks, read_blocks
 from capsa.node.targets.site import Site
+from capsa.stores.bucket.base import BucketError
+from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import list_unauthenticated_prefixes
 from capsa.stores.targets.store import TargetStore
 
@@ -41,25 +43,41 @@ class Seeder(Component):
         """Import a target; nothing is written there.
 
         `progress` counts the blocks for which there is no room, and those that the target should have but cannot give.
+        A store that fails is skipped, unless all of them do.
         """
-        owner, unread = self._check(descriptor), set[BlockId]()
+        owner, unread, failures = self._check(descriptor), set[BlockId](), 0
         if not (prefixes := await list_unauthenticated_prefixes(site.requests)):
             raise NotFoundError("No backup to this target was ever finished.", "Ask its owner to update it.")
         try:
             # Without the key, any prefix may be made up. So only one store is open at a time, and no empty one.
             for prefix in prefixes:
-                if not await site.requests.page(f"{prefix}/{OBJECTS}"):
-                    progress.skipped.add(f"{prefix}/{OBJECTS}")
-                    continue
-                async with site.using(prefix) as store:
-                    for digest in await store.parts(owner):
-                        unread.update(await self._take(store, digest, owner, progress))
-                    progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
-                await site.forget([prefix])
+                try:
+                    await self._take_store(site, prefix, owner, unread, progress)
+                except AbsentError:
+                    raise
+                except BucketError:
+                    if (failures := failures + 1) == len(prefixes):
+                        raise
+                    progress.skipped.add(prefix)
         finally:
             await site.forget()
         for some in batched(sorted(unread - progress.lacking), LIST_MAX):  # another prefix may have had them
             progress.unreadable += len(await self._storage.store.missing(some))
+
+    async def _take_store(
+        self, site: Site, prefix: str, owner: OwnerId, unread: set[BlockId], progress: Progress
+    ) -> None:
+        """Import the store below a prefix, and add the blocks that it cannot give to `unread`."""
+        if not await site.requests.page(f"{prefix}/{OBJECTS}"):
+            progress.skipped.add(f"{prefix}/{OBJECTS}")
+            return
+        try:
+            async with site.using(prefix) as store:
+                for digest in await store.parts(owner):
+                    unread.update(await self._take(store, digest, owner, progress))
+                progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
+        finally:
+            await site.forget([prefix])
 
     def _check(self, descriptor: Descriptor) -> OwnerId:
         owner = OwnerId(bytes.fromhex(descriptor.owner))

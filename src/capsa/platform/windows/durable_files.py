@@ -8,6 +8,8 @@ assert sys.platform == "win32"
 
 import ctypes
 import errno
+import mmap
+import os
 import stat
 import struct
 import time
@@ -20,9 +22,11 @@ from capsa.platform.windows import handles
 from capsa.platform.windows.bindings import (
     ERROR_DELETE_PENDING,
     ERROR_SHARING_VIOLATION,
+    INVALID_HANDLE_VALUE,
     Overlapped,
     check,
     declare,
+    descriptor_for,
     error_of,
     handle_of,
     kernel32,
@@ -41,6 +45,8 @@ _NO_POSIX_SEMANTICS: Final = (1, 50, 87, 124, 665)
 """How FAT, exFAT, network drives and older systems refuse the extended information classes."""
 _NO_FLUSH: Final = (1, 50, 87)
 """How network drives refuse to flush a folder."""
+_FILE_SHARE_ALL: Final = 0x7
+_FILE_FLAG_NO_BUFFERING: Final = 0x20000000
 _FILE_WRITE_DATA: Final = 0x2
 _FILE_WRITE_THROUGH: Final = 0x2
 _FILE_ITSELF: Final = handles.FILE_OPEN_REPARSE_POINT | 0x40  # FILE_NON_DIRECTORY_FILE
@@ -58,9 +64,23 @@ _POSIX_DELETE: Final = 0x13
 
 _ReadFile = declare(kernel32, "ReadFile", BOOL, HANDLE, LPVOID, DWORD, LPDWORD, ctypes.POINTER(Overlapped))
 _WriteFile = declare(kernel32, "WriteFile", BOOL, HANDLE, LPVOID, DWORD, LPDWORD, ctypes.POINTER(Overlapped))
+_ReOpenFile = declare(kernel32, "ReOpenFile", HANDLE, HANDLE, DWORD, DWORD, DWORD)
 _FlushFileBuffers = declare(kernel32, "FlushFileBuffers", BOOL, HANDLE)
 _NtQueryInformationFile = handles.declare_information("NtQueryInformationFile")
 _NtSetInformationFile = handles.declare_information("NtSetInformationFile")
+
+
+def read_unbuffered(descriptor: int, offset: int, size: int) -> bytes:
+    """See `capsa.platform.durable_files.read_from_drive`."""
+    handle = _ReOpenFile(handle_of(descriptor), handles.FILE_GENERIC_READ, _FILE_SHARE_ALL, _FILE_FLAG_NO_BUFFERING)
+    if handle == INVALID_HANDLE_VALUE:
+        raise last_error()
+    unbuffered = descriptor_for(handle)
+    try:
+        buffer = memoryview(mmap.mmap(-1, size))  # such a read needs memory that is aligned to sectors
+        return bytes(buffer[: read_into(unbuffered, offset, buffer)])
+    finally:
+        os.close(unbuffered)
 
 
 def read_into(descriptor: int, offset: int, buffer: bytearray | memoryview) -> int:

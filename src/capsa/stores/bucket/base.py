@@ -109,3 +109,11 @@ class Bucket(Protocol):
     async def delete(self, name: str) -> None:
         """Delete an object, if it is there."""
         ...
+
+
+def drive_seconds_of(bucket: Bucket) -> float:
+    """Return how long a bucket on a drive may take to report a media error; 0 for a service.
+
+    Only a bucket on a drive has the attribute `drive_seconds`.
+    """
+    return getattr(bucket, "drive_seconds", 0.0)

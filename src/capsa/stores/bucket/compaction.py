@@ -71,6 +71,7 @@ class ObjectCompaction:
     def _choose(self, passed_over: set[int]) -> tuple[list[SegmentLoad], bool]:
         loads = self._segments.readers[Lane.CARE].index.loads()
         passed_over |= self._context.disk.spooled
+        passed_over |= self._table.partial_objects()  # their unknown records would count as dead space
         return choose_objects(
             (one for one in loads if one.number not in passed_over),
             segment_size=self._context.segment_size,

@@ -4,24 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Container, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.bucket.objects import OBJECTS, Record, is_summary, record_cuts
+from capsa.core.bucket.objects import OBJECTS, Record, are_all_records, is_summary, record_cuts
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import RecordKind
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, IntegrityError
 from capsa.runtime import Lane, in_parallel, loop_time
 from capsa.stores.base import Scrubbed
 from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, fresh
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.lease import Lease
-from capsa.stores.bucket.requests import AT_ONCE
+from capsa.stores.bucket.listing import find_records, sector_cuts
+from capsa.stores.bucket.requests import AT_ONCE, Salvaged
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.bucket.upkeep import Contents, Upkeep
+from capsa.stores.index import Applied, SegmentState, value_of
 from capsa.stores.tables.queries import Place
 
 _UNREADABLE_SECONDS: Final = 2 * 86400.0
@@ -149,7 +151,8 @@ class Inspection:
             if size <= 0 or self._lease.outage:
                 break
             contents = await self._upkeep.contents(stored)
-            if contents.blocks or contents.others or await self._context.run(Lane.DISK, self._damaged_in, stored):
+            is_needed = bool(contents.blocks or contents.others)
+            if is_needed or await self._context.run(Lane.DISK, self._may_regain, stored):
                 if not await self._upkeep.spend(stored.name.size, 1, scrubbing=True):
                     break
                 async with self.noting_failure(stored.number, 0, stored.name.size):
@@ -159,22 +162,42 @@ class Inspection:
         size_bytes = sum(block.header.length for block in blocks)
         return Scrubbed(position if stored else 0, len(blocks), size_bytes, tuple(damaged))
 
-    async def check(self, stored: StoredObject) -> list[BlockId]:
+    async def check_again(self, *, with_damaged: bool, skipping: Container[str] = ()) -> None:
+        """Search the partial objects sector by sector, and `with_damaged` also check those with damaged blocks.
+
+        `skipping` has names of objects. An object whose request fails is left to `check_failed`.
+        """
+        context = self._context
+        numbers = await context.run(Lane.CARE, self._table.partial_objects)
+        if with_damaged and (damaged := await context.run(Lane.DISK, self._segments.index.damaged, None)):
+            places = await context.run(Lane.CARE, self._table.records_of, set(damaged))
+            numbers.update(number for records in places.values() for number, _ in records)
+        for number in sorted(numbers):
+            if (stored := await context.run(Lane.CARE, self._table.find, number)) and str(stored.name) not in skipping:
+                async with self.noting_failure(number, 0, stored.name.size):
+                    await self.check(stored, by_sectors=True)
+
+    async def check(self, stored: StoredObject, *, by_sectors: bool = False) -> list[BlockId]:
         """Read an object whole; return its damaged blocks, which are out of service then.
 
         The table has its claims and releases: after any damage they are written again. Blocks that count as
-        damaged, and are right here, return to service.
+        damaged, and are right here, return to service. Intact records that the table lacks are taken in. Only with
+        `by_sectors` are these also searched for between bad sectors, which can take thousands of requests.
         """
         context = self._context
         async with self._checking:
             if await context.run(Lane.CARE, self._table.find, stored.number) != stored:
                 return []  # it was checked or compacted meanwhile
             records = await context.run(Lane.CARE, self._table.records, stored.number)
-            if (
-                found := await self._requests.salvage(str(stored.name), record_cuts(records, 0, stored.name.size))
-            ) is None:
+            lacks_records = not are_all_records(stored.name, records)
+            cuts = (
+                sector_cuts(stored.name) if by_sectors and lacks_records else record_cuts(records, 0, stored.name.size)
+            )
+            if (found := await self._requests.salvage(str(stored.name), cuts)) is None:
                 await self._lease.renew(marking=False)
                 return await self._lose(stored, "was deleted")
+            if lacks_records or await context.run(Lane.CARE, self._table.is_partial, stored.number):
+                await self._take_further_records(stored, records, found)
             await context.run(Lane.DISK, self._take_back, stored, memoryview(found.data))
             contents = await self._upkeep.contents(stored)
             damaged = await context.run(Lane.CARE, _find_damage, contents, memoryview(found.data))
@@ -187,6 +210,37 @@ class Inspection:
             if (stamp := found.info.stamp) != stored.stamp:
                 await context.run(Lane.DISK, self._table.set_stamps, {stored.number: stamp})
             return lost
+
+    async def _take_further_records(self, stored: StoredObject, known: Sequence[Record], found: Salvaged) -> None:
+        context = self._context
+        records, wrong = await context.run(Lane.CARE, find_records, stored.name, found.data)
+        intact, offsets = [one for one in records if one.offset not in wrong], {one.offset for one in known}
+        further = [one for one in intact if one.offset not in offsets]
+        is_complete = found.is_whole or are_all_records(stored.name, [*known, *further])
+
+        def take() -> None:
+            if self._table.find(stored.number) is None or not (further or self._table.is_partial(stored.number)):
+                return
+            self._table.extend(stored.number, further)
+            self._add_to_index(stored, intact)  # all of them, since a crash may have ended an earlier attempt here
+            if is_complete and self._segments.carrier.persist():
+                self._table.mark_complete(stored.number)
+
+        await context.run(Lane.DISK, take)
+
+    def _add_to_index(self, stored: StoredObject, records: Sequence[Record]) -> None:
+        """On the disk lane. As in any segment that is met out of order, discards and the bin do not count."""
+        applied = list[Applied]()
+        for one in records:
+            if one.header.kind not in (RecordKind.DISCARD, RecordKind.BIN):
+                with suppress(IntegrityError):
+                    applied.append((one.header, stored.place(one), value_of(one.header, one.payload)))
+        segment = SegmentState(stored.number, stored.secret, stored.name.segment_size, sealed=True)
+        self._segments.index.commit(applied, [segment])
+
+    def _may_regain(self, stored: StoredObject) -> bool:
+        """Whether a check of an object may find blocks that do not count now. On the disk lane."""
+        return self._table.is_partial(stored.number) or bool(self._damaged_in(stored))
 
     def _damaged_in(self, stored: StoredObject) -> list[Record]:
         """Return an object's records of the blocks that count as damaged. On the disk lane."""

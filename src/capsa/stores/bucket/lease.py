@@ -59,6 +59,8 @@ class Lease:
         self._turn = asyncio.Lock()
         self._stopped: CapsaError | None = None
         self.alarm = LossAlarm(context)
+        self.ignores_markers = False
+        """Whether a renewal only shows that the bucket answers. That is enough for a process that never writes."""
         self.since = math.inf
         """Since when no other process has shown, by the loop's time; infinite while this one has no say."""
         self.found_empty = False
@@ -145,7 +147,10 @@ class Lease:
                 return
             patience = asyncio.get_running_loop().call_later(_SILENT_SECONDS, self._begin_outage, silence())
             try:
-                await (self._renew() if marking or self._own else self._list())
+                if self.ignores_markers:
+                    await self._requests.page(OBJECTS, after=f"{OBJECTS}/~")  # the cheapest page, behind all objects
+                else:
+                    await (self._renew() if marking or self._own else self._list())
             except BucketError as error:
                 self._begin_outage(error)
                 raise

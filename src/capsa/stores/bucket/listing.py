@@ -9,7 +9,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple
 
 from blake3 import blake3
 
@@ -18,6 +18,7 @@ from capsa.core.bucket.objects import (
     OBJECTS,
     ObjectName,
     Record,
+    are_all_records,
     decode_summary,
     is_summary,
     parse_name,
@@ -33,9 +34,6 @@ from capsa.stores.bucket.requests import AT_ONCE
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.scan import scan
 
-Found: TypeAlias = tuple[ObjectName, str, list[Record]]
-"""An object's name, stamp and summary."""
-
 _SUMMARIES_SIZE: Final = 8 * 1024 * 1024
 """Bytes of summaries that are in memory at once."""
 _LAST_NAME: Final = f"{OBJECTS}/~"
@@ -47,6 +45,16 @@ _NUMBER_ADOPTED_MAX: Final = 500_000_000
 """A higher number in a name is not continued: a stray object could otherwise use up the numbers that names can have."""
 
 _log = logging.getLogger(__name__)
+
+
+class Found(NamedTuple):
+    """An object that is to be put into the table."""
+
+    name: ObjectName
+    stamp: str
+    records: list[Record]
+    is_partial: bool = False
+    """Whether a read error has hidden some of its records. Only `Inspection.check` looks for these again."""
 
 
 class Listing:
@@ -121,7 +129,8 @@ class Listing:
                 with suppress(FormatError, UnreadableError):
                     if (found := await self._context.requests.get(str(name), name.segment_size, name.size)) is None:
                         return None
-                    return name, found[1].stamp, await self._context.run(Lane.CARE, decode_summary, name, found[0])
+                    records = await self._context.run(Lane.CARE, decode_summary, name, found[0])
+                    return Found(name, found[1].stamp, records)
             async with self._reading_whole:
                 return await self._fetch_whole(name, is_new=is_new)
         except BucketError as error:
@@ -137,31 +146,32 @@ class Listing:
         because a damaged one would take the place of the copy that has replaced it.
         """
         context = self._context
-        if (
-            found := await context.requests.salvage(str(name), [*range(0, name.size, _SECTOR_SIZE), name.size])
-        ) is None:
+        if (found := await context.requests.salvage(str(name), sector_cuts(name))) is None:
             return None
-        records, wrong = await context.run(Lane.CARE, _salvage, name, found.data)
+        records, wrong = await context.run(Lane.CARE, find_records, name, found.data)
         if not (found.is_whole and is_summary(name, found.data[name.segment_size :])) or wrong:
             context.damaged_objects.add(str(name))
-        if not (records or found.is_whole):
-            return None  # the next listing tries again; as an empty object, compaction would delete it
-        if is_new and wrong:
-            return name, _UNCHECKED, records
-        return name, found.info.stamp, [one for one in records if one.offset not in wrong]
+        records = [one for one in records if is_new or one.offset not in wrong]
+        is_partial = not (found.is_whole or are_all_records(name, records))
+        return Found(name, _UNCHECKED if is_new and wrong else found.info.stamp, records, is_partial)
 
 
 def add_found(context: BucketContext, found: Sequence[Found]) -> None:
     """Put objects into the table, behind all segments that are there. On the disk lane."""
     number, objects = max((context.table.highest(), *context.disk.spooled)), []
-    for name, stamp, records in found:
+    for name, stamp, records, _ in found:
         number = max(number + 1, name.number if name.number <= _NUMBER_ADOPTED_MAX else 0)
         # Its "secret" only tells it from another segment that the index may know under this number.
         objects.append((StoredObject(number, name, stamp, blake3(str(name).encode()).digest()), records))
-    context.table.add(objects)
+    context.table.add(objects, {one.name for one in found if one.is_partial})
 
 
-def _salvage(name: ObjectName, data: bytes) -> tuple[list[Record], set[int]]:
+def sector_cuts(name: ObjectName) -> list[int]:
+    """Return the offsets that divide an object into sectors, for reading it while its records are unknown."""
+    return [*range(0, name.size, _SECTOR_SIZE), name.size]
+
+
+def find_records(name: ObjectName, data: bytes) -> tuple[list[Record], set[int]]:
     """Return the summary of the records that can be found in an object's bytes, and the offsets of damaged blocks."""
     records, offset = salvage_records(name, data)
     found = scan(_Download(data[: name.segment_size]), public_header(name.number), offset)

@@ -11,7 +11,15 @@ from msgspec import Struct
 
 from capsa.core.bucket.budget import Usage, month_of
 from capsa.runtime import Clock, Entropy
-from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, UnreadableError, silence
+from capsa.stores.bucket.base import (
+    Bucket,
+    BucketError,
+    BucketRefusedError,
+    ObjectInfo,
+    UnreadableError,
+    drive_seconds_of,
+    silence,
+)
 
 R = TypeVar("R")
 
@@ -39,7 +47,11 @@ class Salvaged(Struct, frozen=True):
 
 
 class Requests:
-    """A bucket's methods, which raise only once four attempts have failed."""
+    """A bucket's methods, which raise only once four attempts have failed.
+
+    A read from a drive has one long attempt instead. The drive repeats it by itself, and further attempts would only
+    wait behind the first one.
+    """
 
     def __init__(self, bucket: Bucket, clock: Clock, entropy: Entropy) -> None:
         self._bucket = bucket
@@ -72,7 +84,8 @@ class Requests:
             self.usage.gets += 1
             return await self._bucket.get(name, start, stop)
 
-        found = await self._repeat(attempt, (stop - start) / _DOWNLOAD_RATE)
+        seconds, drive_s = (stop - start) / _DOWNLOAD_RATE, drive_seconds_of(self._bucket)
+        found = await (_within(attempt, drive_s + seconds) if drive_s else self._repeat(attempt, seconds))
         if found:
             self.usage.downloaded_bytes += len(found[0])
             self.is_versioned = self.is_versioned or found[1].is_versioned

@@ -5,7 +5,7 @@ It is an SQLite database that can be rebuilt from the bucket. Synchronous, from 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import lru_cache
 from threading import Lock
@@ -32,6 +32,8 @@ CREATE TABLE records (position INTEGER PRIMARY KEY, kind INTEGER NOT NULL, lengt
 CREATE TABLE facts (name TEXT PRIMARY KEY, value BLOB NOT NULL);
 """
 _SPAN: Final = 2**32
+_PARTIAL: Final = "partial object "
+"""With an object's number, the name of the fact that marks the object as partial."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,8 +89,10 @@ class ObjectTable:
         with self._lock, self._db as db:
             db.executemany("REPLACE INTO facts VALUES (?, ?)", facts.items())
 
-    def add(self, objects: Iterable[tuple[StoredObject, Sequence[Record]]]) -> None:
-        """Remember objects with their summaries, durably."""
+    def add(
+        self, objects: Iterable[tuple[StoredObject, Sequence[Record]]], partial: Container[ObjectName] = ()
+    ) -> None:
+        """Remember objects with their summaries, durably, and mark the `partial` ones."""
         with self._lock, self._db as db:
             for one, records in objects:
                 db.execute(
@@ -96,10 +100,29 @@ class ObjectTable:
                 )
                 rows = (_row(one.number, record) for record in records)
                 db.executemany("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+                if one.name in partial:
+                    db.execute("REPLACE INTO facts VALUES (?, x'')", (f"{_PARTIAL}{one.number}",))
+
+    def extend(self, number: int, records: Iterable[Record]) -> None:
+        """Remember further records of an object. It stays partial until `mark_complete`, when the index has them."""
+        with self._lock, self._db as db:
+            db.executemany("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?)", (_row(number, one) for one in records))
+            db.execute("REPLACE INTO facts VALUES (?, x'')", (f"{_PARTIAL}{number}",))
+
+    def mark_complete(self, number: int) -> None:
+        self._rows("DELETE FROM facts WHERE name = ?", f"{_PARTIAL}{number}")
+
+    def partial_objects(self) -> set[int]:
+        """Return the numbers of the objects of which a read error has hidden records. These may be readable later."""
+        return {int(name.removeprefix(_PARTIAL)) for name in self.facts() if name.startswith(_PARTIAL)}
+
+    def is_partial(self, number: int) -> bool:
+        return bool(self._rows("SELECT 1 FROM facts WHERE name = ?", f"{_PARTIAL}{number}"))
 
     def remove(self, number: int) -> None:
         with self._lock, self._db as db:
             db.execute("DELETE FROM objects WHERE number = ?", (number,))
+            db.execute("DELETE FROM facts WHERE name = ?", (f"{_PARTIAL}{number}",))
             db.execute("DELETE FROM records WHERE position >= ?1 AND position < ?1 + ?2", (number * _SPAN, _SPAN))
 
     def set_stamps(self, stamps: Mapping[int, str]) -> None:

@@ -21,12 +21,15 @@ from capsa.core.targets.layout import (
     prefix_of,
 )
 from capsa.errors import CapsaError, FormatError, HomeError
-from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, silence
+from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, drive_seconds_of, silence
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
+from capsa.stores.targets.directory import DriveError
 
 _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
+_COPY_SECONDS: Final = 50.0
+"""The limit for the descriptor's copy. The drive may still be busy with a bad sector in the descriptor."""
 _OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-": "--", "--store ": "the address "}
 """The options of a store in a bucket that errors name, and those of a target in their place."""
 
@@ -61,6 +64,7 @@ class Subfolder:
         self.location = f"{bucket.location}/{folder}"
         self.page_size = bucket.page_size
         self.billed_days_min = bucket.billed_days_min
+        self.drive_seconds = drive_seconds_of(bucket)
         self._bucket = bucket
         self._prefix = f"{folder}/"
 
@@ -79,28 +83,37 @@ class Subfolder:
         await self._bucket.delete(self._prefix + name)
 
 
-async def read_descriptor(places: Places, address: TargetAddress) -> Descriptor | None:
+async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: bool = False) -> Descriptor | None:
     """Return which target is at an address, or None; raises `BucketError`, and as `Descriptor.parse`.
 
-    If the descriptor is damaged, unreadable or missing, its copy is looked for.
+    If the descriptor is damaged, unreadable or missing, its copy is looked for. The same holds if a drive does not
+    deliver it in time, unless this `is_glance` at a place where no target is expected.
     """
     try:
-        async with asyncio.timeout(_LOOK_SECONDS):
-            return await _read_descriptor(places.open(address))
-    except TimeoutError:
-        raise silence() from None
+        return await _read_descriptor(places.open(address), is_glance=is_glance)
     except CapsaError as error:
         for option, ours in _OPTIONS.items():
             error.hint = error.hint.replace(option, ours)
         raise
 
 
-async def _read_descriptor(bucket: Bucket) -> Descriptor | None:
+async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | None:
     failure: CapsaError | None = None
-    for name in (DESCRIPTOR, DESCRIPTOR_COPY):
+    is_patient = bool(drive_seconds_of(bucket)) and not is_glance
+    for name, seconds in (
+        (DESCRIPTOR, _LOOK_SECONDS),
+        (DESCRIPTOR_COPY, _COPY_SECONDS if is_patient else _LOOK_SECONDS),
+    ):
         try:
-            if found := await _get_descriptor(bucket, name):
-                return Descriptor.parse(found[0])
+            async with asyncio.timeout(seconds):
+                if found := await _get_descriptor(bucket, name):
+                    return Descriptor.parse(found[0])
+        except TimeoutError:
+            if not is_patient:
+                raise silence() from None
+            failure = silence()
+        except DriveError as error:
+            failure = error
         except (FormatError, HomeError, UnreadableError) as error:  # the damage may be in the version
             failure = error
     if failure is not None:
@@ -113,6 +126,8 @@ async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo]
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
     except UnreadableError:
         raise UnreadableError(f"The file {name} cannot be read.") from None
+    except DriveError:
+        raise
     except BucketError:  # a service names its region, for one, only in a refusal
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
 

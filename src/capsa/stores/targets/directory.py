@@ -20,12 +20,12 @@ from pathlib import Path
 from threading import BoundedSemaphore, Thread
 from typing import Final, TypeVar
 
-from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, DESCRIPTOR_SIZE_MAX, FOLDER, README_NAME
+from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, README_NAME
 from capsa.core.targets.layout import UNFINISHED as UNFINISHED  # noqa: PLC0414 - for other kinds of drives
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.platform.durable_files import (
-    forget_cached,
     read_at,
+    read_from_drive,
     replace_file_in,
     retry_while_held,
     sync_file,
@@ -44,6 +44,11 @@ R = TypeVar("R")
 
 _ABSENT_HINT: Final = "Plug in its disk, or mount its share."
 _THREADS_MAX: Final = 64
+_SLOW_SECONDS: Final = 5.0
+"""A read that fails after so long is not repeated: the drive has tried it many times already."""
+_PROBE_SIZE: Final = 4096
+"""One sector. No file system keeps a file that is larger among its metadata."""
+_PROBES_MAX: Final = 4
 _UNFINISHED_TRIES: Final = 100
 """How many names are tried for an unfinished file. An earlier process with the same id may have left some."""
 
@@ -53,6 +58,10 @@ class AbsentError(BucketRefusedError):
 
     def __init__(self, message: str = "The target is not there.", hint: str = _ABSENT_HINT) -> None:
         super().__init__(message, hint)
+
+
+class DriveError(BucketRefusedError):
+    """The drive has reported an I/O error, and nothing shows that this concerns only one file."""
 
 
 def is_absence(error: CapsaError) -> bool:
@@ -70,6 +79,8 @@ class DirectoryBucket:
 
     page_size = 100_000
     billed_days_min = 0
+    drive_seconds = 150.0
+    """A drive takes up to a minute to give up a sector, and the system may ask twice if it has read ahead."""
 
     def __init__(self, place: Path, folder: str = "") -> None:
         self.location = os.fsencode(place / folder).hex()
@@ -78,6 +89,8 @@ class DirectoryBucket:
         """The names of the folders that lead from the place to the objects."""
         self._threads = BoundedSemaphore(_THREADS_MAX)
         self._numbers = count()
+        self._good_sectors: tuple[tuple[Sequence[str], int], ...] = ()
+        """The paths of the last large files that were read, each with the offset of a sector that was readable."""
 
     def _path(self, name: str) -> list[str]:
         return [*self._root, *name.split("/")]
@@ -128,51 +141,74 @@ class DirectoryBucket:
         raise _in_the_way([*path[:-1], name], "one of many unfinished files")
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        path, time = self._path(name), asyncio.get_running_loop().time
+
         def read() -> tuple[bytes, ObjectInfo] | None:
-            found = self._unless_missing(lambda: self._read(self._path(name), start, stop))
+            found = self._unless_missing(lambda: self._read(path, start, stop))
             return found and (found[0], ObjectInfo(name, found[1], ""))
 
-        def read_or_blame_medium() -> tuple[bytes, ObjectInfo] | None:
+        def read_or_blame_medium(*, is_first: bool = True) -> tuple[bytes, ObjectInfo] | None:
+            began = time()
             try:
                 return read()
             except OSError as error:
-                if not self._is_media_error(error):
+                was_slow = time() - began >= _SLOW_SECONDS
+                if not self._is_media_error(error, path):
                     raise
-            try:  # the disk may have been away for a moment, and be back by now
-                return read()
-            except OSError as error:
-                if self._is_media_error(error):
+                if was_slow or not is_first:
                     raise UnreadableError(f"The target has a file that cannot be read: {error.strerror}.") from None
-                raise
+            return read_or_blame_medium(is_first=False)  # the disk may have been away for a moment, and be back by now
 
-        return await self._run(read_or_blame_medium)
+        if (found := await self._run(read_or_blame_medium)) and found[0] and found[1].size > _PROBE_SIZE:
+            others = (one for one in self._good_sectors if one[0] != path)
+            self._good_sectors = ((path, start - start % _PROBE_SIZE), *others)[:_PROBES_MAX]
+        return found
 
-    def _read(self, path: Sequence[str], start: int, stop: int, *, uncached: bool = False) -> tuple[bytes, int] | None:
-        """Return a range of a file, and the file's size; None if it is not a regular file."""
+    @contextmanager
+    def _opened_file(self, path: Sequence[str]) -> Iterator[int | None]:
+        """Yield a file that is open for reading; None if it is not a regular file."""
         with self._opened(path[:-1]) as folder:
             descriptor = retry_while_held(lambda: open_regular_file(path[-1], folder=folder))
-        if descriptor is None:
-            return None
         try:
-            size = os.fstat(descriptor).st_size
-            if uncached:
-                forget_cached(descriptor, start, stop)
-            return read_at(descriptor, start, min(stop, size) - start) if start < min(stop, size) else b"", size
+            yield descriptor
         finally:
-            os.close(descriptor)
+            if descriptor is not None:
+                os.close(descriptor)
 
-    def _is_media_error(self, error: OSError) -> bool:
-        """Whether an error concerns only the bytes that were read.
+    def _read(self, path: Sequence[str], start: int, stop: int) -> tuple[bytes, int] | None:
+        """Return a range of a file, and the file's size; None if it is not a regular file."""
+        with self._opened_file(path) as descriptor:
+            if descriptor is None:
+                return None
+            size = os.fstat(descriptor).st_size
+            return read_at(descriptor, start, min(stop, size) - start) if start < min(stop, size) else b"", size
+
+    def _is_media_error(self, error: OSError, failed: Sequence[str] = ()) -> bool:
+        """Whether an error, of the file at the path `failed` if that is given, concerns only the bytes that were read.
 
         An unplugged disk and a share that has timed out report the same errors as a bad sector. So it is a media error
-        only if the disk still delivers one of the small files that every target has, and not from the system's cache.
+        only if the disk still delivers another file, and not from the system's cache. Sectors that were read a moment
+        ago decide that. Without any, the small files of every target do, which some file systems serve from memory.
         """
-        if may_be_media_error(error):
-            for path in (DESCRIPTOR.split("/"), DESCRIPTOR_COPY.split("/"), self._path(README_NAME)):
-                with suppress(OSError):
-                    if (found := self._read(path, 0, DESCRIPTOR_SIZE_MAX, uncached=True)) and found[0]:
-                        return True
-        return False
+        if not may_be_media_error(error):
+            return False
+        has_failed = False
+        for path, offset in self._good_sectors:
+            if answer := self._delivers(path, offset) if path != failed else None:
+                return True
+            has_failed |= answer is not None
+        small = (self._path(README_NAME), DESCRIPTOR_COPY.split("/"), DESCRIPTOR.split("/"))
+        return not has_failed and any(self._delivers(path, 0) for path in small if path != failed)
+
+    def _delivers(self, path: Sequence[str], offset: int) -> bool | None:
+        """Whether the drive itself delivers a sector of a file; None if the file has no such sector, or is gone."""
+        try:
+            with self._opened_file(path) as descriptor:
+                return True if descriptor is not None and read_from_drive(descriptor, offset, _PROBE_SIZE) else None
+        except FileNotFoundError:
+            return None
+        except OSError:
+            return False
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
         def scan() -> list[ObjectInfo]:
@@ -291,4 +327,5 @@ def _explain(error: OSError) -> CapsaError:
             return BucketRefusedError("Another program is using a file of the target.", HELD_HINT)
         case errno.ENOENT | errno.ENOTDIR | errno.ENODEV | errno.ENXIO | errno.ENOTCONN | errno.ESTALE:
             return AbsentError()
-    return BucketRefusedError(f"The target failed: {error.strerror or error}.", "Check its disk and its cable.")
+    kind = DriveError if may_be_media_error(error) else BucketRefusedError
+    return kind(f"The target failed: {error.strerror or error}.", "Check its disk and its cable.")

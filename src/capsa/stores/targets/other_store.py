@@ -22,7 +22,15 @@ async def open_other_store(
         store = SegmentStore(disk, workers=workers, clock=clock, entropy=entropy, preallocation=0)
     else:
         store = TargetStore(
-            disk, bucket, owner=owner, node=node, predecessors=None, workers=workers, clock=clock, entropy=entropy
+            disk,
+            bucket,
+            owner=owner,
+            node=node,
+            predecessors=None,
+            workers=workers,
+            clock=clock,
+            entropy=entropy,
+            checks_format=True,
         )
     try:
         await store.open()

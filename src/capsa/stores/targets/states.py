@@ -14,17 +14,19 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from capsa.core.targets.deletion import SPARE_STATES, binning_time, outdated_states
-from capsa.core.targets.layout import STATES, StateName, next_state_name, parse_state_names
+from capsa.core.targets.layout import README_NAME, STATES, StateName, next_state_name, parse_state_names
 from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
 from capsa.errors import IntegrityError
-from capsa.stores.bucket.base import BucketRefusedError, UnreadableError
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import list_folder
+from capsa.stores.targets.directory import AbsentError, DriveError
 
 _STATES_MAX: Final = 1_000_000
 _ATTEMPTS_MAX: Final = 3
 """How often thinning is decided again without a rejected name, before all states are read."""
 _FIRST_READ_SIZE: Final = 1024 * 1024
+_CACHED_PREFIXES_MAX: Final = 16
 
 
 class AuthenticState(NamedTuple):
@@ -37,17 +39,22 @@ class AuthenticState(NamedTuple):
 class States:
     """The states of one prefix, as they were listed. Older ones are read only when a decision depends on them.
 
-    All methods that read raise `BucketError` if a request fails, because that says nothing about a state.
+    A file that the target refuses to deliver, while it delivers others, counts like one with a bad sector. After any
+    other failed request, the methods that read raise `BucketError`, because that says nothing about a state. A reader
+    who is `salvaging` also does without a file whose requests time out.
     """
 
-    def __init__(self, requests: Requests, key: bytes, prefix: str, names: Sequence[StateName]) -> None:
+    def __init__(
+        self, requests: Requests, key: bytes, prefix: str, names: Sequence[StateName], *, salvaging: bool = False
+    ) -> None:
+        self._salvaging = salvaging
         self._requests = requests
         self._key = key
         self._names = names
         self._authentic = set[StateName]()
         self._rejected = set[StateName]()
         self._unreadable = set[StateName]()
-        """Those of the rejected names whose files had a read error. They may be intact, and be readable later."""
+        """Those of the rejected names whose files could not be read. They may be intact, and be readable later."""
         self.prefix = prefix
         self.newest: AuthenticState | None = None
         """The last authentic state, or None if the prefix has none."""
@@ -64,12 +71,15 @@ class States:
 
     @property
     def has_unreadable_newer(self) -> bool:
-        """Whether one of the `rejected_newer` names had a read error, and so may still turn out to be authentic."""
+        """Whether one of the `rejected_newer` names could not be read, and so may still turn out to be authentic."""
         return not self._unreadable.isdisjoint(self.rejected_newer)
 
-    async def find_newest(self) -> None:
+    async def find_newest(self, cached: AuthenticState | None = None) -> None:
         """Set `newest`. `list_states` has done this."""
         for name in reversed(self._names):
+            if cached and name == cached.name:
+                self.newest = cached
+                return
             if state := await self._read(name):
                 self.newest = AuthenticState(name, state)
                 return
@@ -138,7 +148,9 @@ class States:
             found = await self._requests.get(str(name), 0, _FIRST_READ_SIZE)
             if found and _FIRST_READ_SIZE < found[1].size <= STATE_SIZE_MAX:
                 found = await self._requests.get(str(name), 0, found[1].size)
-        except UnreadableError:
+        except BucketError as error:
+            if not await self._concerns_one_file(error):
+                raise
             self._unreadable.add(name)
         else:
             if found is None:
@@ -150,6 +162,37 @@ class States:
                 return state
         self._rejected.add(name)
         return None
+
+    async def _concerns_one_file(self, error: BucketError) -> bool:
+        """Whether a state can be skipped after this error. Raises `BucketError` if another file fails, too."""
+        if isinstance(error, UnreadableError):
+            return True
+        if isinstance(error, AbsentError | DriveError) or not (
+            self._salvaging or isinstance(error, BucketRefusedError)
+        ):
+            return False
+        with suppress(UnreadableError):
+            await self._requests.get(README_NAME, 0, 1)
+        return True
+
+
+class StateCache:
+    """The newest state of some prefixes of one target, as the last listing has found them."""
+
+    def __init__(self) -> None:
+        self._newest: dict[str, AuthenticState] = {}
+
+    def find(self, prefix: str) -> AuthenticState | None:
+        return self._newest.get(prefix)
+
+    def note(self, states: States) -> None:
+        """Replace the state of a prefix, so that a state which has turned out to be damaged is not used again."""
+        self._newest.pop(states.prefix, None)
+        if states.newest and len(self._newest) < _CACHED_PREFIXES_MAX:
+            self._newest[states.prefix] = states.newest
+
+    def clear(self) -> None:
+        self._newest.clear()
 
 
 class StateListing(Struct, frozen=True):
@@ -171,13 +214,27 @@ class StateListing(Struct, frozen=True):
         return [name for states in (self.authentic | self.doubtful).values() for name in states.rejected_newer]
 
 
-async def list_states(requests: Requests, key: bytes, among: Container[str] | None = None) -> StateListing:
-    """Return the states of all prefixes, or of those `among` some. This reads the newest state of each of them."""
+async def list_states(
+    requests: Requests,
+    key: bytes,
+    among: Container[str] | None = None,
+    *,
+    salvaging: bool = False,
+    cache: StateCache | None = None,
+    use_cache: bool = False,
+) -> StateListing:
+    """Return the states of all prefixes, or of those `among` some. This reads the newest state of each of them.
+
+    These states are noted in the `cache`. With `use_cache`, one that is there is not read again if its name is still
+    listed, so new damage to it is not noticed. `salvaging` is as for `States`.
+    """
     listing = StateListing({}, {})
     for prefix, names in (await _list_names(requests)).items():
         if among is None or prefix in among:
-            states = States(requests, key, prefix, names)
-            await states.find_newest()
+            states = States(requests, key, prefix, names, salvaging=salvaging)
+            await states.find_newest(cache.find(prefix) if cache and use_cache else None)
+            if cache:
+                cache.note(states)
             (listing.authentic if states.newest else listing.doubtful)[prefix] = states
     return listing
 

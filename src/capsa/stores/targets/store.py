@@ -18,7 +18,7 @@ from capsa.core.bucket.objects import SEGMENT_SIZE
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import NotFoundError
-from capsa.runtime import Clock, Entropy, Workers, flat_task_group
+from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group
 from capsa.stores.bucket.base import FOLDER, Bucket, BucketError, fresh
 from capsa.stores.bucket.listing import Listing
 from capsa.stores.bucket.spool import SPOOL
@@ -92,6 +92,9 @@ class TargetStore(BucketStore):
 
     An index that is rebuilt begins the bin's period again (`capsa.stores.tables.doubts`). If the last index was sound,
     `doubted_at` is its `StoreStats.recovered`, and the period goes on as it did there.
+
+    A store that only reads ignores the markers of writers. With `checks_format`, it lists them all the same, and
+    refuses those of a newer capsa. That is for a store without a target's descriptor, which has the version.
     """
 
     def __init__(
@@ -107,6 +110,7 @@ class TargetStore(BucketStore):
         entropy: Entropy,
         segment_size: int = SEGMENT_SIZE,
         doubted_at: int | None = None,
+        checks_format: bool = False,
     ) -> None:
         async def find_predecessors() -> Collection[NodeId]:
             return predecessors or ()
@@ -127,6 +131,7 @@ class TargetStore(BucketStore):
             settle_s=0.0,  # a second process of this home is found out by the states, before anything is deleted
         )
         self.reserve = Reserve(disk, f"{FOLDER}/reserve", _RESERVE_SIZE)
+        self._lease.ignores_markers = predecessors is None and not checks_format
         self._doubted_at = doubted_at
         self._unlisted_objects: Sequence[str] = ()
         """The objects that the last listing could not take in, because requests for them failed."""
@@ -205,6 +210,23 @@ class TargetStore(BucketStore):
         self._lease.hurry()
         await self._lease.renew()
         await self._lease.hold()
+
+    async def search_partial_objects(self) -> None:
+        """Search sector by sector for the records that read errors have hidden. A scrub only tries larger ranges."""
+        await self._inspection.check_again(with_damaged=False)
+
+    async def salvage_again(self) -> None:
+        """Try again to read all that was unreadable or damaged before the store was opened, as over a bad cable."""
+        await self._inspection.check_again(with_damaged=True, skipping=self.skipped_objects)
+        self._context.damaged_objects.update(await self.partial_objects())
+
+    async def partial_objects(self) -> list[str]:
+        """Return the names of the objects of which read errors have hidden records."""
+
+        def find() -> list[str]:
+            return [str(one.name) for one in map(self._table.find, sorted(self._table.partial_objects())) if one]
+
+        return await self._context.run(Lane.CARE, find)
 
     async def finish_scrub(self) -> None:
         """Check the objects that a scrub had to leave out, and raise if a request for one fails again.

@@ -111,3 +111,21 @@ def test_only_the_changes_are_read_back(ann, monkeypatch):
     ann("forget", "--keep-last", 1)
     assert len(listed(ann)) == 1
     assert 0 < sum(sizes) < len(image) / 4
+
+
+def test_the_newest_snapshot_is_not_read_back_if_the_next_kept_one_is_intact(ann, monkeypatch):
+    first = back_up(ann, "--to", ann.usb)
+    write(ann.docs, {"note": "second"})
+    following = back_up(ann)
+    write(ann.docs, {"photo": film("photo")})
+    back_up(ann)
+    compared, find = [], ReadBack.find_irreplaceable
+
+    async def note(self, older, newer):
+        compared.append(newer.id)
+        return await find(self, older, newer)
+
+    monkeypatch.setattr(ReadBack, "find_irreplaceable", note)
+    ann("forget", "--keep-last", 2)
+    assert first not in listed(ann)
+    assert len(compared) == 1 and compared[0].startswith(following)

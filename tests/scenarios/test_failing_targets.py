@@ -1,0 +1,98 @@
+"""A file or a folder of a target that fails costs only what is in it, and only for as long as it fails."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.core.bucket.objects import OBJECTS
+from capsa.core.control.targets import Task
+from capsa.core.targets.layout import STATES, StateName
+from capsa.errors import OverstrainedError
+from capsa.stores.bucket.base import UnreadableError
+from capsa.testing.world.bucket import Trouble
+from tests.scenarios.household import take_inventory
+from tests.scenarios.test_targets import carry_to_ben, names_in, prefix_of, tell
+from tests.scenarios.test_untrusted_targets import add_file, states_on, work
+
+__all__ = ["tell"]
+pytestmark = pytest.mark.full
+
+
+def fail(drive, part, trouble=Trouble.REFUSED, methods=("get",)):
+    """Let the requests fail whose names contain a text."""
+    drive.trouble = lambda method, name: trouble if method in methods and part in name else None
+
+
+@pytest.mark.parametrize("place", ["newer", "older", "another prefix"])
+def test_a_state_that_cannot_be_opened_causes_only_a_warning(tell, place):
+    @tell
+    async def story(ann):
+        last = states_on(ann.usb)[-1]
+        stray = StateName("0" * 16 if place == "another prefix" else last.prefix, 0 if place == "older" else 99, 1)
+        fail(ann.usb, add_file(ann.usb, stray))
+        await ann.put("new")
+        await ann.update()
+        await ann.circle.cut_power("ann")
+        done = await ann.recover("next", ann.usb)
+        assert (done.skipped, done.may_lack_newer, done.lacking) == ((str(stray),), place != "older", 0)
+        assert await ann.at("next", take_inventory) == ann.now
+
+
+def test_a_target_that_refuses_all_its_files_is_not_taken_for_damaged(tell):
+    @tell
+    async def story(ann):
+        [line] = await ann.lines()
+        fail(ann.usb, f"/{line.id}/")
+        with pytest.raises(OverstrainedError):
+            await work(ann, Task.UPDATE)
+        assert (await ann.lines())[0].has_data
+
+
+def test_an_update_does_not_skip_a_state_that_times_out(tell):
+    @tell
+    async def story(ann):
+        fail(ann.usb, (before := names_in(ann.usb, STATES))[-1], Trouble.HANGS)
+        with pytest.raises(OverstrainedError):
+            await work(ann, Task.UPDATE)
+        assert names_in(ann.usb, STATES) == before
+
+
+def test_a_recovery_goes_on_after_the_folder_of_another_computer_has_failed(tell):
+    @tell
+    async def story(ann):
+        await ann.recover("second", ann.usb)
+        await ann.put("other", at="second")
+        await ann.update("second")
+        fail(ann.usb, f"{(prefix := prefix_of(ann, 'second'))}/{OBJECTS}", methods=("list",))
+        done = await ann.recover("next", ann.usb)
+        assert (done.skipped, done.may_lack_newer, done.lacking) == ((prefix,), True, 0)
+        assert await ann.at("next", take_inventory) in ann.history
+
+
+def test_a_second_recovery_finds_what_a_bad_cable_has_hidden(tell):
+    @tell
+    async def story(ann):
+        await ann.circle.cut_power("ann")
+        get, largest = ann.usb.get, max(names_in(ann.usb, OBJECTS), key=lambda name: len(ann.usb.objects[name]))
+
+        async def get_without_tail(name, start, stop):
+            if name == largest and stop > len(ann.usb.objects[name]) // 2:
+                raise UnreadableError
+            return await get(name, start, stop)
+
+        ann.usb.get = get_without_tail
+        assert (await ann.recover("next", ann.usb)).lacking
+        ann.usb.get = get
+        done = await work(ann, Task.RECOVER, "next")
+        assert (done.skipped, done.lacking) == ((), 0)
+        assert await ann.at("next", take_inventory) == ann.now
+
+
+def test_an_import_goes_on_after_a_folder_has_failed(tell):
+    @tell
+    async def story(ann):
+        add_file(ann.usb, stray := StateName("0" * 16, 1, 1))
+        fail(ann.usb, f"{stray.prefix}/{OBJECTS}", methods=("list",))
+        ann.usb.copy = lambda: ann.usb
+        done = await carry_to_ben(ann)
+        assert (done.skipped, done.lacking, done.copied > 3_000_000) == ((stray.prefix,), 0, True)
