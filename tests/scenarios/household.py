@@ -149,7 +149,8 @@ class Household:
     async def update(self, at="ann", **options):
         """Run `target sync`, which must succeed for all drives that are plugged in."""
         done = [one for one in await self.sync(at, **options) if one.state != "absent"]
-        assert [(one.state, one.failure) for one in done] == [("current", "")] * len(self.circle.places(at).mounted), (
+        places = self.circle.places(at)
+        assert [(one.state, one.failure) for one in done] == [("current", "")] * len(places.mounted | places.buckets), (
             done
         )
         return done[0]

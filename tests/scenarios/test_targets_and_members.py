@@ -41,7 +41,7 @@ async def health(ann, at="ann"):
 
 
 async def add_bucket(ann):
-    ann.places.plug(ann.usb, BUCKET)
+    ann.places.buckets[BUCKET] = ann.usb
     request = AddTarget(TargetAddress(BUCKET.encode()), state_key(ann.circle.members["ann"].keys), in_its_place=True)
     await ann.at("ann", lambda home: home.link.ask(request, TargetAdded))
 

@@ -192,7 +192,7 @@ async def test_a_node_knows_the_battery_before_its_first_scheduled_backup(tmp_pa
     ("is_bucket", "reason", "updates"), [(True, "metered", 0), (True, None, 1), (False, "metered", 1)]
 )
 async def test_a_bucket_is_not_updated_during_the_pause_but_a_disk_is(is_bucket, reason, updates):
-    keeper = Mock(work=AsyncMock(), _pause=SimpleNamespace(reason=reason), _is_current=AsyncMock(return_value=False))
+    keeper = Mock(work=AsyncMock(), _pause=SimpleNamespace(reason=reason), is_current=AsyncMock(return_value=False))
     keeper._clock.now.return_value = keeper.registry.get.return_value.upkeep = 0
     site = Mock(address=Mock(is_bucket=is_bucket), locate=AsyncMock(), rests_until=0, rest_s=0)
     await TargetKeeper._catch_up(keeper, site)
