@@ -255,6 +255,7 @@ class TargetKeeper(Component, TaskOwner):
         name, offered = self.registry.get(site.id).name, list[ReleaseNote]()
         if task.collects:
             offered, site.offered = list(site.offered.values()), {}
+            progress.was_ahead = site.was_ahead
         try:
             descriptor = await self._locate_for_writing(site, progress)
             progress.copied, site.evicted = progress.copied + site.evicted, 0
@@ -287,6 +288,7 @@ class TargetKeeper(Component, TaskOwner):
                     await self.collector.drop_unwritten(site)
             raise
         finally:
+            site.was_ahead = progress.was_ahead
             site.rests_until = loop_time() + REST_SECONDS_MAX
         if not (site.address.is_bucket or progress.lacking):
             site.rests_until = loop_time() + site.rest_s

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from capsa.core.control.targets import Condition, DeviceMark, TargetAddress
 from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.encoding import encode
+from capsa.core.store.collection import ClockHistory
 from capsa.errors import NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 
@@ -86,6 +87,10 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     """Whether the last attempt to find it ended with an error other than its absence."""
     lacks_recovered: bool = False
     """Whether its last update left out recovered data of another computer, because no place had that data."""
+    clock: ClockHistory = ClockHistory()
+    """What the clock showed at its last collections. Unlike `last_collection`, this includes failed ones."""
+    spent: tuple[bytes, ...] = ()
+    """The digests of the claim parts that its states list, although they keep nothing. Compaction may drop these."""
 
     @property
     def fault(self) -> Condition | None:

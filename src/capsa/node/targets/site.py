@@ -91,6 +91,8 @@ class Site(Component):
         self.are_states_followed = False
         """Whether this computer's record has followed its states since it was plugged in."""
         self.has_read_error = False
+        self.was_ahead = False
+        """`Progress.was_ahead` of its last update. A collection inherits that, so only a further update ends it."""
         self.rests_until = -math.inf
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
         self.rest_s = REST_SECONDS_MIN

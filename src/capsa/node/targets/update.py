@@ -547,9 +547,11 @@ class TargetUpdater(Component):
         if states.newest is None:
             return
         last, state = states.newest
-        if spent := set(await store.spent_parts(state.parts)):
+        name = states.next_name(last.time, self._recorded_state(site))
+        if name.number > last.number + 1:  # a later state is damaged or gone, which older content must not hide
+            return
+        if spent := {*await store.spent_parts(state.parts), *self._registry.get(site.id).spent} & set(state.parts):
             state = replace(state, parts=tuple(one for one in state.parts if one not in spent))
-            name = states.next_name(last.time, self._recorded_state(site))
             await self._write_state(site, store, state, name)
             await self._registry.change(site.id, state=str(name), state_digest=state.digest)
 
