@@ -94,6 +94,15 @@ def test_a_wrong_clock_deletes_nothing_early(laptop, removed, days):
     assert not laptop.has_film
 
 
+def test_the_period_starts_when_a_clock_is_corrected_that_fell_while_the_computer_was_off(laptop):
+    laptop.on(-200, "rm", "docs/film", "--from-snapshots")
+    (laptop.docs / "film").unlink()
+    laptop.back_up(40, 41, 69)
+    assert laptop.has_film
+    laptop.back_up(71, 72)
+    assert not laptop.has_film
+
+
 def test_commands_that_only_read_delete_nothing(laptop):
     laptop.remove_film(10)
     for day in (50, 51, 52):

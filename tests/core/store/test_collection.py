@@ -116,13 +116,23 @@ def test_a_bin_that_is_made_longer_waits_no_more_than_its_new_time() -> None:
         ([50, 51, 51.5], 43),
         ([50, 400], 43),
         ([50, 400, 400.5], 43),
-        ([50, 400, 51], 44),
+        ([50, 400, 51], 43),
         ([50, 400, 51, 52], 44),
         ([50, 400, 401], 393),
-        ([50, 49.5, 50.5, 51.5], 43.5),  # the time zone was corrected
+        ([50, 49.5, 50.5, 51.5], 43),  # the time zone was corrected
         ([50, -400, -399, 51, 52], None),
         ([50, -400, 51, 56, 57], None),
         ([50, -400, 51, 58, 59], 51),
+        ([50, -100, 90, 91], None),  # the computer was off for longer than the period before its clock fell
+        ([50, -100, 90, 97, 98], 90),
+        ([50, 300, 51, -100, 90, 91], None),  # an earlier jump ahead does not hide the fall
+        ([50, -100, -98, -100, -97, 90, 91], None),  # the clock falls again at each start
+        ([50, -100, 300, 90, 91], None),  # the first correction went too far
+        ([50, -100, 300, 90, 97, 98], 90),
+        ([50, 400, 399.9], 43),  # a small setback is no second collection
+        ([50, 400, 390], 43),
+        ([-9000, 50, 51], None),  # the clock was wrong from the first collection on
+        ([50, 4000, 4001], None),
     ],
 )
 def test_without_another_clock_a_time_counts_once_the_next_daily_collection_has_seen_it_pass(days, ripe) -> None:

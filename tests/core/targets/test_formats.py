@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from capsa.core.encoding import encode, without_added
 from capsa.core.keys import OwnerKeys
-from capsa.core.store.collection import ripe_before
 from capsa.core.targets.deletion import outdated_states
 from capsa.core.targets.layout import Descriptor, StateName, parse_state_names
 from capsa.core.targets.state import OmittedClaims, TargetState, open_state, seal_state, state_key
@@ -87,6 +86,6 @@ def test_a_damaged_descriptor_is_refused(text):
 
 def test_a_state_stays_until_its_successor_is_as_old_as_the_bin_and_the_last_two_always_do():
     states = [StateName("p", number, day * DAY) for number, day in enumerate((1, 2, 50, 51, 52))]
-    assert outdated_states(states, now=60 * DAY, ripe=ripe_before(60 * DAY, 59 * DAY, 30 * DAY)) == states[:1]
-    assert outdated_states(states, now=900 * DAY, ripe=ripe_before(900 * DAY, 59 * DAY, 30 * DAY)) == states[:1]
-    assert outdated_states(states, now=900 * DAY, ripe=ripe_before(900 * DAY, 899 * DAY, 30 * DAY)) == states[:3]
+    assert outdated_states(states, now=60 * DAY, ripe=29 * DAY) == states[:1]
+    assert outdated_states(states, now=900 * DAY, ripe=29 * DAY) == states[:1]
+    assert outdated_states(states, now=900 * DAY, ripe=869 * DAY) == states[:3]

@@ -48,6 +48,26 @@ class EmptiedTargetBin(Struct, frozen=True):
     """Whether the target still has no space for its update. This is false in a preview."""
 
 
+class _Deletable(Struct, frozen=True):
+    """The data on a target that no claim needs. The fields that `TargetBin` has, too, mean the same."""
+
+    size: int
+    retained: int
+    claims: Set[bytes]
+    only_there: Set[bytes]
+    """Those of the `claims` that would lose a block which this computer does not have."""
+    dropped: Set[str]
+    """The paths of `EmptiedTargetBin.dropped`."""
+    hindrance: str = ""
+    advice: str = ""
+
+    def without(self, left: _Deletable) -> _Deletable:
+        """Return the part of this that was deleted, given what is `left` afterwards."""
+        size = max(0, self.size - left.size)
+        dropped = self.dropped - left.dropped if size else set()
+        return _Deletable(size, left.retained, self.claims - left.claims, self.only_there, dropped)
+
+
 async def empty_target_bin(
     connection: HomeConnection, name: str, *, preview: bool = False, progress: Progress = ignore_progress
 ) -> EmptiedTargetBin:
@@ -58,52 +78,63 @@ async def empty_target_bin(
     """
     line = named_target(await ask_targets(connection), name)
     try:
-        planned = await _plan(connection, line)
+        await _check_calm(connection, line)
+        before = await _examine(connection, line)
+        if before.hindrance:
+            raise _refusal(line, before.hindrance, before.advice)
         if preview:
-            return planned
+            return await _describe(connection, line, before)
         is_full = not await _empty(connection, line, progress)
-        left = await connection.link.ask(DescribeTargetBin(line.id), TargetBin)
+        left = await _examine(connection, line)
     except CapsaError as error:
         if is_absence(error):
             raise NotFoundError(f"{line.name} is not there.", error.hint) from None
         raise
-    if left.hindrance and left.size >= planned.bytes > 0:  # it arose after the plan was made
-        raise _refusal(line, left.hindrance)
-    return replace(planned, bytes=max(0, planned.bytes - left.size), retained=left.retained, full=is_full)
+    if left.size >= before.size > 0 and (left.hindrance or not is_full):  # the node has met a reason to delete nothing
+        raise _refusal(line, left.hindrance or "this computer cannot tell which of its data is needed", left.advice)
+    return replace(await _describe(connection, line, before.without(left)), full=is_full)
 
 
-async def _plan(connection: HomeConnection, line: TargetLine) -> EmptiedTargetBin:
-    """Return what would be deleted; raises `RefusedError` if nothing may be."""
+async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
     if not await is_calm(connection):
         raise RefusedError(
             f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged, or your catalog "
             "is incomplete. The bin may have the only good copies of your files.",
             "See 'capsa status'.",
         )
+
+
+async def _examine(connection: HomeConnection, line: TargetLine) -> _Deletable:
+    """Return what emptying would delete now."""
     claims, only_there, after = set[bytes](), set[bytes](), b""
     while True:
         found = await connection.link.ask(DescribeTargetBin(line.id, after), TargetBin)
-        if found.hindrance:
-            raise _refusal(line, found.hindrance)
         claims.update(found.claims)
         only_there.update(found.claims[index] for index in found.only_there)
         if not (after := found.last):
             break
-    files, lost, names = await _count_removed(connection, claims, only_there)
-    dropped = await find_last_backups(connection, line.id)
-    return EmptiedTargetBin(
-        line.name, found.size, files, lost, names, len(dropped), tuple(dropped[:_NAMED_MAX]), found.retained
-    )
+    dropped = [] if found.hindrance else await find_last_backups(connection, line.id)
+    return _Deletable(found.size, found.retained, claims, only_there, set(dropped), found.hindrance, found.advice)
 
 
-async def _count_removed(
+async def _describe(connection: HomeConnection, line: TargetLine, data: _Deletable) -> EmptiedTargetBin:
+    files, lost, names = await _count_files(connection, data.claims, data.only_there)
+    dropped_names = tuple(sorted(data.dropped)[:_NAMED_MAX])
+    return EmptiedTargetBin(line.name, data.size, files, lost, names, len(data.dropped), dropped_names, data.retained)
+
+
+async def _count_files(
     connection: HomeConnection, claims: Set[bytes], only_there: Set[bytes]
 ) -> tuple[int, int, tuple[str, ...]]:
-    """Return how many removed versions have these `claims`, how many are `only_there`, and some of their paths."""
+    """Return how many versions have these `claims`, how many are `only_there`, and some of their paths.
+
+    A catalog that was recovered from a full target still lists the removed files that this target had given up.
+    """
     contents, files, lost = await connection.contents(), 0, 0
     lost_names, other_names = dict[str, None](), dict[str, None]()
     async for view in contents.scan_all(""):
-        for version in (one.version for one in (removed_of(view, contents) if view.removed else ())):
+        removed = (one.version for one in (removed_of(view, contents) if view.removed else ()))
+        for version in (*view.versions, *removed):
             if version.claim in claims and not (version.is_snapshot or version.is_folder_metadata):
                 files, lost = files + 1, lost + (version.claim in only_there)
                 if len(names := lost_names if version.claim in only_there else other_names) < _NAMED_MAX:
@@ -122,14 +153,17 @@ async def _empty(connection: HomeConnection, line: TargetLine, progress: Progres
             await offer_releases(connection, line.id, drop_removed=drop_removed)
         with suppress(NoSpaceError):
             done = await run_task(connection, Task.EMPTY, line.id, progress=progress)
+            if done.elsewhere:
+                reason = "it lacks data that only your other targets have"
+                raise _refusal(line, reason, "Plug in all targets, or forget the snapshots that 'capsa status' names.")
             if done.lacking:
                 raise _refusal(line, "this computer cannot find all the data that the target should have")
             return True
     return False
 
 
-def _refusal(line: TargetLine, reason: str) -> RefusedError:
+def _refusal(line: TargetLine, reason: str, advice: str = "") -> RefusedError:
     return RefusedError(
         f"The bin of {line.name} was not emptied, because {reason}.",
-        "Run 'capsa target sync' and 'capsa status', and follow their advice.",
+        advice or "Run 'capsa target sync' and 'capsa status', and follow their advice.",
     )

@@ -52,7 +52,7 @@ async def choose_collection(connection: HomeConnection, target: str, *, drop_rem
     """Return the task that frees space on a full target. A node of capsa 0.4.0 can only wait for the bin's period."""
     if drop_removed:
         with suppress(UnknownKindError):
-            await connection.link.ask(DescribeTargetBin(target), TargetBin)
+            await connection.link.ask(DescribeTargetBin(target, is_probe=True), TargetBin)
             return Task.DROP_UNLISTED
     return Task.COLLECT
 

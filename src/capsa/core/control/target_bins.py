@@ -20,6 +20,8 @@ class DescribeTargetBin(Message, frozen=True, array_like=True):
     """The target's id."""
     after: Annotated[bytes, Meta(max_length=16)] = b""
     """The `last` of the previous reply, to get the next claims."""
+    is_probe: bool = False
+    """Whether to ask only if the node knows this message. Then the target is not read, and the reply is empty."""
 
 
 class TargetBin(Message, frozen=True, array_like=True):
@@ -38,3 +40,5 @@ class TargetBin(Message, frozen=True, array_like=True):
     """The indexes of those `claims` that would lose a block which this computer does not have."""
     last: Annotated[bytes, Meta(max_length=16)]
     """The claim to go on after; empty at the end."""
+    advice: Text = ""
+    """What ends the `hindrance`; empty if an update of the target or the advice of the status does."""

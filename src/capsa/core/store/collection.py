@@ -30,6 +30,9 @@ UPKEEP_SECONDS: Final = 20 * 3600
 
 _SETBACK_SECONDS_MAX: Final = 86400
 """A clock may be put back by this much without consequences, as when a wrong time zone is corrected."""
+_STEP_SECONDS_MAX: Final = 365 * 86400
+"""A longer time between two collections counts as a correction of the clock, even if no collection saw it fall."""
+_FALLS_MAX: Final = 8
 _SLOTS_IN_A_BIN: Final = 8
 _SLOTS_MAX: Final = 64
 
@@ -76,39 +79,41 @@ def is_upkeep_due(now: float, last: float) -> bool:
     return not 0 <= now - last < UPKEEP_SECONDS
 
 
-def ripe_before(now: float, last_upkeep: float, bin_seconds: float) -> float:
-    """Return the Unix time before which a block must have come into the bin to be deleted.
-
-    The time counts only as far as the upkeep before this one saw it pass, so a clock that jumps once deletes nothing.
-    """
-    return min(now, last_upkeep) - bin_seconds
-
-
 class ClockHistory(Struct, frozen=True, array_like=True):
-    """What a clock that nobody can confirm showed at the last daily collections, in Unix times; 0 stands for never."""
+    """What a clock that nobody can confirm showed at the last daily collections, in Unix times; 0 stands for never.
+
+    Two rules follow from it. Time counts only as far as the collection before the last one saw it pass, so a clock that
+    jumps ahead once deletes nothing. And the bin's period starts again when a clock that was behind is corrected,
+    because the blocks that went to the bin in the meantime seem older than they are.
+    """
 
     previous: int = 0
     """The time of the collection before the last one."""
     last: int = 0
     """The time of the last collection. Further collections within `UPKEEP_SECONDS` count as the same one."""
-    fell_from: int = 0
-    """The latest time from which the clock has jumped back."""
+    corrected: int = 0
+    """The time of the first collection after the last change of the clock that may have been a correction."""
+    fell_from: Annotated[tuple[int, ...], Meta(max_length=_FALLS_MAX)] = ()
+    """The times from which the clock has jumped back, and which it has not reached again, in ascending order.
+
+    There can be several, because a clock also jumps back when it was ahead, and may then never reach that time."""
 
     def seen(self, now: float) -> ClockHistory:
         """Return the history with a collection at `now`."""
-        if not is_upkeep_due(now, self.last):
+        time, step = int(now), now - self.last
+        if step < -_SETBACK_SECONDS_MAX:
+            fell_from = tuple(sorted({*self.fell_from, self.last}))[-_FALLS_MAX:]
+            return ClockHistory(min(self.previous, time), time, min(self.corrected, time), fell_from)
+        if step < UPKEEP_SECONDS:
             return self
-        has_fallen = self.last - now > _SETBACK_SECONDS_MAX
-        return ClockHistory(self.last, int(now), max(self.fell_from, self.last if has_fallen else 0))
+        not_reached = tuple(one for one in self.fell_from if one > time)
+        is_corrected = not_reached != self.fell_from or (self.last != 0 and step > _STEP_SECONDS_MAX)
+        return ClockHistory(self.last, time, time if is_corrected else self.corrected, not_reached)
 
     def ripe(self, now: float, bin_seconds: float) -> float:
-        """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`.
-
-        Blocks that went to the bin while the clock was behind seem older than they are once it is corrected. So after
-        the clock has returned to the time from which it fell, nothing is ripe for one period.
-        """
-        ripe = ripe_before(now, self.previous, bin_seconds)
-        return -1.0 if ripe < self.fell_from <= ripe + bin_seconds else ripe
+        """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`."""
+        ripe = min(now, self.previous) - bin_seconds
+        return -1.0 if ripe < self.corrected else ripe
 
 
 _Slots: TypeAlias = Annotated[tuple[tuple[int, int], ...], Meta(max_length=_SLOTS_MAX)]

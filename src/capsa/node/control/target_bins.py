@@ -8,7 +8,7 @@ from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
 from capsa.core.messages import LIST_MAX
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
-from capsa.node.targets.collection import BinContents
+from capsa.node.targets.collection import BinContents, Hindrance
 from capsa.node.targets.keeper import TargetKeeper
 
 
@@ -22,6 +22,8 @@ class TargetBinHandlers:
         self.handlers: Handlers = {DescribeTargetBin: self._describe}
 
     async def _describe(self, session: Session, message: DescribeTargetBin, payload: memoryview) -> Answer:
+        if message.is_probe:
+            return TargetBin("", 0, 0, (), (), b""), ()
         found = self._unfinished.pop(message.id, None)
         if found is None or not message.after:
             site = self._keeper.site(message.id)
@@ -34,4 +36,5 @@ class TargetBinHandlers:
             self._unfinished[message.id] = found
         only_there = tuple(index for index, claim in enumerate(claims) if claim in found.only_there)
         last = b"" if is_last else claims[-1]
-        return TargetBin(found.hindrance, found.size, found.retained, claims, only_there, last), ()
+        hindrance = found.hindrance or Hindrance("")
+        return TargetBin(hindrance.reason, found.size, found.retained, claims, only_there, last, hindrance.advice), ()

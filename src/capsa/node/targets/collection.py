@@ -23,9 +23,9 @@ from capsa.core.control.targets import HeldBack, Task
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.schedule import DAY
-from capsa.core.store.collection import Allowance, is_upkeep_due, ripe_before
+from capsa.core.store.collection import Allowance, ClockHistory, is_upkeep_due
 from capsa.core.targets.deletion import find_never_listed
-from capsa.core.targets.layout import RESERVE, STATES, UNFINISHED, prefix_of
+from capsa.core.targets.layout import FOLDER, RESERVE, STATES, UNFINISHED, prefix_of
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -43,10 +43,19 @@ _BLOCKS_MAX: Final = 2_000_000
 """How many blocks one collection handles, which bounds its memory. The next collection handles the others."""
 
 
+class Hindrance(Struct, frozen=True):
+    """Why nothing may be deleted from a target before the bin's period has passed."""
+
+    reason: str
+    """As `TargetBin.hindrance`."""
+    advice: str = ""
+    """As `TargetBin.advice`."""
+
+
 class BinContents(Struct):
     """What `Task.EMPTY` would delete. The fields mean the same as in `TargetBin`, but all claims are here."""
 
-    hindrance: str
+    hindrance: Hindrance | None
     size: int = 0
     retained: int = 0
     claims: list[ClaimId] = []
@@ -88,30 +97,58 @@ class TargetCollector(Component):
         return not (update.lacking or update.elsewhere or update.was_ahead or self._may_have_old_catalog())
 
     def _may_have_old_catalog(self) -> bool:
-        has_forks = any(owner == self._config.owner for owner, _ in self._members.open_forks())
-        return has_forks or bool(self._members.behind())
+        members, own = self._members, self._config.owner
+        # A target has no head of a revoked computer whose catalog was merged, so a recovered computer never gets one.
+        known = {head.device for head, _ in members.own_newest()}
+        is_behind = any(device in known or not members.is_revoked(own, device) for device in members.behind())
+        return is_behind or any(owner == own for owner, _ in members.open_forks())
 
-    async def _find_hindrance(self, site: Site, states: States) -> str:
-        """Return why nothing may be deleted before the bin's period has passed; empty if that is safe.
+    async def _find_hindrance(self, site: Site, store: TargetStore, states: States) -> Hindrance | None:
+        """Return why nothing may be deleted before the bin's period has passed; None if that is safe.
 
         This does not rely on an update, because the update of a full target ends before it has looked at all data.
         """
         record = self._registry.get(site.id)
-        if states.has_unreadable_newer:
-            return "the target's newest state cannot be read"
-        if states.newest and str(states.newest.name) not in (record.state, *record.taken):
-            return "the target has a backup that this computer has not read yet"
+        if damage := await self._find_damage(site, store, states):
+            return damage
+        if site.was_ahead or (states.newest and str(states.newest.name) not in (record.state, *record.taken)):
+            return Hindrance("the target has a backup that this computer has not taken in yet")
         if self._may_have_old_catalog() or await self._updater.still_listed():
-            return "this computer's catalog may be out of date"
+            return Hindrance("this computer's catalog may be out of date")
         if await self._storage.tier.known_damaged() or await self._storage.store.lost_parts():
-            return "this computer lacks some of its data"
-        return ""
+            return Hindrance("this computer lacks some of its data")
+        return None
 
-    async def _has_all_parts(self, store: TargetStore, states: States) -> bool:
+    async def _find_damage(self, site: Site, store: TargetStore, states: States) -> Hindrance | None:
+        """Return the damage that hides which blocks a recovery from a target needs; None if there is no such damage.
+
+        Until an update has finished, no block may then go to the bin or be deleted, not even after the bin's period.
+        """
+        if states.has_unreadable_newer:
+            return Hindrance(
+                "the target's newest state cannot be read",
+                f"Give the target more space, or check its disk. If {FOLDER}/{site.id}/{states.rejected_newer[0]} "
+                "stays unreadable, delete that file, and run 'capsa target sync'.",
+            )
+        spent = self._registry.get(site.id).spent
+        if (await _find_listed(states)).difference(await store.parts(self._config.owner), spent):
+            return Hindrance(
+                "the target has lost a record of the data that its last backup needs",
+                "Give the target more space, and run 'capsa target sync'. If that is not possible, run "
+                f"'capsa target remove', delete the folder {FOLDER} from the target, and add the target again.",
+            )
+        return None
+
+    async def _has_all_parts(self, site: Site, store: TargetStore, states: States) -> bool:
         """Whether a target has lost no claim part. The blocks of a lost part seem unclaimed, and may be needed."""
-        newest = states.newest and states.newest.state
-        listed = set(newest.parts).difference(newest.incomplete) if newest else set()
-        return not await store.lost_parts() and listed.issubset(await store.parts(self._config.owner))
+        return not (await store.lost_parts() or await self._find_damage(site, store, states))
+
+    async def _note_clock(self, site: Site, now: float) -> ClockHistory:
+        """Add a collection at `now` to the history of the clock for a target, and return that history."""
+        record = self._registry.get(site.id)
+        history = (record.clock if record.clock.last else ClockHistory(last=record.last_collection)).seen(now)
+        await self._registry.change(site.id, clock=history)
+        return history
 
     async def _is_clock_confirmed(self) -> bool:
         await self._clocks.ask()
@@ -147,11 +184,12 @@ class TargetCollector(Component):
         """Return what emptying a target's bin would delete, once the target has all releases. Nothing is written."""
         is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
         async with self._updater.writing(site) as (store, _, states):
-            found = BinContents(await self._find_hindrance(site, states))
+            found = BinContents(await self._find_hindrance(site, store, states))
             sizes, retained = dict[BlockId, int](), set[BlockId]()
             blocks_of = defaultdict[ClaimId, set[BlockId]](set)
             async for part in self._read_parts(store, await store.parts(self._config.owner)):
                 released = await self._segments.released(self._config.owner, [item.claim for item in part.items])
+                released.update(await store.released_in(part.digest))  # a recovery does not take in all releases
                 for block, size, item in part.blocks if released else ():
                     if item.claim in released:
                         sizes[block] = size
@@ -187,12 +225,14 @@ class TargetCollector(Component):
 
     async def make_room(self, site: Site, releases: Collection[ReleaseNote], progress: Progress) -> None:
         """If that is safe, give up the reserve of a full target until its next update, and write some releases."""
-        states = await self._updater.own_states(site)
-        if not self._is_safe(progress) or states.has_unreadable_newer:  # that state may need the released data
+        if not self._is_safe(progress):
             return
-        await self.drop_unwritten(site)  # or it would take the reserve's space
-        await free_reserve(site.requests, states.prefix)
-        async with self._updater.writing(site, compare=False) as (store, _, states):
+        # The spool would take the reserve's space. It may also have the last copy of a part that the target has lost.
+        await self.drop_unwritten(site)
+        async with self._updater.writing(site, compare=False) as (store, prefix, states):
+            if await self._find_damage(site, store, states):
+                return
+            await free_reserve(site.requests, prefix)
             for note in releases:
                 await store.release(note)
             await store.settle_pending()
@@ -225,7 +265,7 @@ class TargetCollector(Component):
             for since, blocks in by_time.items():
                 with suppress(RefusedError):  # then their period starts with the next collection
                     await store.bin(blocks, since)
-            if await self._has_all_parts(store, states):
+            if await self._has_all_parts(site, store, states):
                 unclaimed = await store.collectable(now, retained=False, limit=_BLOCKS_MAX)
                 deleted = (block for block in unclaimed if block not in before.binned and block not in before.waiting)
                 await self._discard(site, store, await self._find_unneeded(deleted), now)
@@ -240,18 +280,21 @@ class TargetCollector(Component):
         if not self._is_safe(progress):
             return
         is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
-        ripe = ripe_before(now, self._registry.get(site.id).last_collection, bin_days * DAY)
+        ripe = (await self._note_clock(site, now)).ripe(now, bin_days * DAY)
         async with self._updater.writing(site) as (store, prefix, states):
+            if await self._find_damage(site, store, states):
+                return
             with suppress(NoSpaceError):  # a full target takes no marker, from no process
                 await store.hold()
-            if task is not Task.COLLECT and await self._find_hindrance(site, states):
+            if task is not Task.COLLECT and await self._find_hindrance(site, store, states):
                 task = Task.COLLECT
             binned_before = math.inf if task is Task.EMPTY else ripe
             expired = await store.binned(binned_before, retained=is_clock_confirmed, limit=_BLOCKS_MAX)
             await self._discard(site, store, expired, now)
             if task is not Task.COLLECT:
-                early = await self._find_early(store, states, only_unlisted=task is Task.DROP_UNLISTED)
+                early = await self._find_early(site, store, states, only_unlisted=task is Task.DROP_UNLISTED)
                 await self._discard(site, store, early, now + PENDING_SECONDS)  # no claim part is on its way for them
+            await self._note_spent_parts(site, store, states)
             with suppress(NoSpaceError):
                 await self._updater.unlist_spent_parts(site, store, states)
             while freed := await store.compact():
@@ -265,9 +308,17 @@ class TargetCollector(Component):
         if progress.is_finished:
             await self._delete_unused_prefixes(site, prefix, ripe)
 
-    async def _find_early(self, store: TargetStore, states: States, *, only_unlisted: bool) -> list[BlockId]:
+    async def _note_spent_parts(self, site: Site, store: TargetStore, states: States) -> None:
+        """Record the listed parts that compaction may drop, so that they do not seem lost if they stay listed."""
+        listed = await _find_listed(states)
+        spent = listed & {*self._registry.get(site.id).spent, *await store.spent_parts(sorted(listed))}
+        await self._registry.change(site.id, spent=tuple(sorted(spent)))
+
+    async def _find_early(
+        self, site: Site, store: TargetStore, states: States, *, only_unlisted: bool
+    ) -> list[BlockId]:
         """Return the unclaimed blocks that were never retained, or only those of them that no state has ever listed."""
-        if not await self._has_all_parts(store, states):
+        if not await self._has_all_parts(site, store, states):
             return []
         unclaimed = await self._find_unclaimed(store, retained=False)
         blocks = {*unclaimed.binned, *unclaimed.waiting}
@@ -320,3 +371,9 @@ class TargetCollector(Component):
                 for name in states.up_to_newest():
                     await site.requests.delete(str(name))
                 await site.forget([prefix])
+
+
+async def _find_listed(states: States) -> set[bytes]:
+    """Return the digests of the complete claim parts of the states that a recovery would use."""
+    used = [one.state for one in (states.newest, await states.last_complete()) if one]
+    return {part for state in used for part in set(state.parts).difference(state.incomplete)}

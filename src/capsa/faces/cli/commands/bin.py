@@ -323,7 +323,10 @@ async def _empty_target(options: Namespace, screen: Screen) -> Exit | None:
     name = safe_line(emptied.name)
     if options.yes and (sentences := _name_target_files(emptied, is_done=True)):
         screen.note(paragraphs(sentences))
-    screen.say(f"Deleted {show_size(emptied.bytes)} from {name}." if emptied.bytes else f"The bin of {name} was empty.")
+    if emptied.bytes:
+        screen.say(f"Deleted {show_size(emptied.bytes)} from {name}.")
+    else:
+        screen.say(f"Nothing could be deleted from {name}." if emptied.full else f"The bin of {name} was empty.")
     if emptied.retained:
         screen.note(
             f"{show_size(emptied.retained)} of retained files stay until other members' clocks confirm that the "
