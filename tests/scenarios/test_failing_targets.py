@@ -96,3 +96,37 @@ def test_an_import_goes_on_after_a_folder_has_failed(tell):
         ann.usb.copy = lambda: ann.usb
         done = await carry_to_ben(ann)
         assert (done.skipped, done.lacking, done.copied > 3_000_000) == ((stray.prefix,), 0, True)
+
+
+def test_a_recovery_skips_a_state_that_times_out(tell):
+    @tell
+    async def story(ann):
+        before = ann.now
+        await ann.put("new")
+        await ann.update()
+        await ann.circle.cut_power("ann")
+        fail(ann.usb, names_in(ann.usb, STATES)[-1], Trouble.HANGS)
+        assert (await ann.recover("next", ann.usb)).may_lack_newer
+        assert await ann.at("next", take_inventory) == before
+
+
+def test_moving_blocks_to_a_target_does_not_read_its_state_for_each_part(tell):
+    async def story(ann):
+        read = []
+        ann.places.on_request = lambda method, name: read.append(name) if method == "get" else None
+        before = len(names_in(ann.usb, OBJECTS))
+        for key in "abcd":
+            await ann.put(key, local_copy=False)
+        assert len(names_in(ann.usb, OBJECTS)) >= before + 4
+        assert len([name for name in read if name.startswith(STATES)]) <= 1
+
+    tell(story, local_copy=False)
+
+
+def test_an_update_notices_damage_to_a_state_that_is_cached(tell):
+    @tell
+    async def story(ann):
+        await ann.update()
+        ann.usb.objects[damaged := names_in(ann.usb, STATES)[-1]] = bytes(100)
+        [skipped] = (await work(ann, Task.UPDATE)).skipped
+        assert damaged.endswith(skipped)

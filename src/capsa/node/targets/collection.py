@@ -366,6 +366,9 @@ class TargetCollector(Component):
             if states.newest is None or states.has_unreadable_newer:  # that state may list data that was not taken in
                 continue
             if states.newest.name.time <= ripe and str(states.newest.name) in taken:
+                async with site.using(prefix) as store:
+                    if await store.partial_objects():  # a read error has hidden data, which was not taken in
+                        continue
                 for folder in (OBJECTS, WRITERS, RESERVE):
                     await delete_files(site.requests, f"{prefix}/{folder}")
                 for name in states.up_to_newest():

@@ -145,7 +145,7 @@ class TargetKeeper(Component, TaskOwner):
                     await self._locate(site)
                     if not site.turn.locked():  # else a task is changing the states
                         async with site.turn:
-                            await self.locations.follow_states(site, await site.states())
+                            await self.locations.follow_states(site, await site.states(use_cache=True))
             record = self.registry.records.get(record.id, record)
         heads, listing = record.heads, record.listing
         if await self._misses_discovery(record):
@@ -234,7 +234,7 @@ class TargetKeeper(Component, TaskOwner):
 
     async def _recover(self, site: Site, progress: Progress) -> None:
         await self._locate(site)
-        found, network = await site.states(), self._config.network
+        found, network = await site.states(salvaging=True), self._config.network
         await self._recovered.note(Head.parse(signed, network) for _, state in found.newest for signed in state.heads)
         await self.recovery.recover(site, progress)
         await self.locations.note_recovery(site, found, progress.lacking)

@@ -26,7 +26,7 @@ from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
 from capsa.stores.targets.directory import AbsentError
-from capsa.stores.targets.states import StateListing, list_states
+from capsa.stores.targets.states import StateCache, StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
@@ -107,6 +107,7 @@ class Site(Component):
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
         self._key = key
+        self._state_cache = StateCache()
         self._places = places
         self._spawn = spawn
         self._open: dict[str, _OpenStore] = {}
@@ -123,9 +124,13 @@ class Site(Component):
         """Return the way to its states and stores."""
         return Requests(self._places.open(self.address, f"{FOLDER}/{self.id}"), self._clock, self._entropy)
 
-    async def states(self, among: Container[str] | None = None) -> StateListing:
-        """List and authenticate its states now: those of all prefixes, or of the prefixes `among` some."""
-        return await list_states(self.requests, self._key, among)
+    async def states(
+        self, among: Container[str] | None = None, *, use_cache: bool = False, salvaging: bool = False
+    ) -> StateListing:
+        """List and authenticate its states now, with the arguments of `list_states`."""
+        return await list_states(
+            self.requests, self._key, among, salvaging=salvaging, cache=self._state_cache, use_cache=use_cache
+        )
 
     async def locate(self) -> Descriptor:
         """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read."""
@@ -158,7 +163,7 @@ class Site(Component):
 
     async def _glance(self, address: TargetAddress) -> Descriptor | None:
         with suppress(CapsaError):
-            return await read_descriptor(self._places, address)
+            return await read_descriptor(self._places, address, is_glance=True)
         return None
 
     def move_to(self, address: TargetAddress) -> None:
@@ -169,6 +174,7 @@ class Site(Component):
 
     def reopen(self) -> None:
         """Have each store opened again for its next user, so that it forgets its failures."""
+        self._state_cache.clear()
         for one in self._open.values():
             one.is_stale = True
 
@@ -316,7 +322,7 @@ class Site(Component):
 
     async def _searched_prefixes(self, own_prefix: str | None) -> list[str]:
         if (prefixes := self._prefixes) is None:
-            listing = await self.states()
+            listing = await self.states(use_cache=True, salvaging=True)
             used = await self.used_prefixes() if own_prefix else []
             prefixes = self._prefixes = [*listing.authentic, *(one for one in used if one in listing.doubtful)]
         return list(dict.fromkeys((own_prefix, *prefixes) if own_prefix else prefixes))

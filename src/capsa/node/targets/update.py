@@ -151,13 +151,13 @@ class TargetUpdater(Component):
         """Return the prefixes of this computer and those that it replaces."""
         return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
 
-    async def own_states(self, site: Site) -> States:
+    async def own_states(self, site: Site, *, use_cache: bool = False) -> States:
         """Return the states of the prefix to write to, which may have none yet.
 
         That is the prefix of a computer that this one replaces if there is one, so that nothing is copied again. It
         needs an authentic state, unless this computer has recorded that it wrote the last state there itself.
         """
-        own, listing = short_id(self._config.node), await site.states(self.own_prefixes())
+        own, listing = short_id(self._config.node), await site.states(self.own_prefixes(), use_cache=use_cache)
         usable, recorded = dict(listing.authentic), self._recorded_state(site)
         usable |= {
             prefix: states
@@ -172,8 +172,11 @@ class TargetUpdater(Component):
 
     @asynccontextmanager
     async def writing(self, site: Site, *, compare: bool = True) -> AsyncIterator[tuple[TargetStore, str, States]]:
-        """Yield this computer's store on a target, with its prefix and its states. It can `compare` its index first."""
-        states = await self.own_states(site)
+        """Yield this computer's store on a target, with its prefix and its states.
+
+        With `compare`, its index is compared with the target first, and its newest state is read even if it is cached.
+        """
+        states = await self.own_states(site, use_cache=not compare)
         async with site.using(states.prefix, self._members.roster.predecessors(self._config.node)) as store:
             if compare:
                 await store.compare()
@@ -580,6 +583,8 @@ class TargetUpdater(Component):
 
     async def scrub(self, store: TargetStore, position: int, size: int | None) -> int:
         """Read so many bytes of a store from a position on, by default to its end; return where to go on, or 0."""
+        if size is None:
+            await store.search_partial_objects()
         while True:
             position = (await store.scrub(position, size or _SCRUB_SIZE)).position
             if not position or size is not None:
