@@ -12,6 +12,7 @@ from capsa.api.backup import run
 from capsa.api.members.loss import foresee
 from capsa.api.runtime import SystemClock
 from capsa.api.targets import addresses
+from capsa.client.copies.replication import ask_summary
 from capsa.node.targets.locations import TargetLocations
 from tests.faces.cli.disk_owner import FILM, Computer, delete, rot
 from tests.node.network import noise
@@ -264,7 +265,8 @@ def test_a_clone_is_refused_as_a_second_target_but_a_moved_disk_is_not(ann):
 
 
 def test_removing_a_target_does_not_rely_on_another_one_that_was_emptied(ann):
-    assert ann("target", "add", str(second := new_disk(ann, "usb2")))[0] == 0
+    second = new_disk(ann, "usb2")
+    assert ann("target", "add", str(second))[0] == 0
     ann.back_up("--local-copy", "no")
     for path in [*second.glob("capsa-target/*/states/*"), *second.glob("capsa-target/*/*/segments/*")]:
         path.unlink()
@@ -287,7 +289,8 @@ def test_a_forced_removal_fetches_all_that_is_intact(ann):
 
 
 def test_a_recovery_notices_the_gaps_of_a_disk_whose_data_it_has_already(ann):
-    assert ann("target", "add", str(second := new_disk(ann, "usb2")))[0] == 0
+    second = new_disk(ann, "usb2")
+    assert ann("target", "add", str(second))[0] == 0
     ann.back_up()
     delete(second)
     assert recover(ann, ann.usb, "laptop", "--replaces", "") == 0
@@ -331,3 +334,25 @@ def test_damage_that_is_met_during_an_update_is_repaired_before_the_update_succe
     monkeypatch.setattr(TargetLocations, "note_update", lose_the_film_first)
     assert ann.last("target", "sync")[1]["update"]["repaired"]
     assert ann("drill", "--all")[0] == 0
+
+
+def test_a_backup_that_fills_an_emptied_disk_from_the_folder_warns_of_the_emptying(ann):
+    second = new_disk(ann, "usb2")
+    assert ann("target", "add", str(second))[0] == 0
+    ann.back_up()
+    assert recover(ann, ann.usb, "laptop", "--replaces", "Ann") == 0
+    assert ann("target", "add", str(second))[0] == 0
+    shutil.rmtree(second)
+    for path in ann.usb.glob("capsa-target/*/states/*"):
+        path.unlink()
+    assert ann("backup", str(ann.docs), "--adopt")[0] == 0, ann.stderr
+    assert "usb had been emptied" in ann.stderr
+
+
+def test_after_a_resumed_backup_the_status_can_count_the_files_without_keys(ann):
+    ann.back_up()
+    assert recover(ann, ann.usb, "laptop", "--replaces", "Ann") == 0
+    shutil.rmtree(ann.docs)
+    assert ann("resume", "docs", "--restore")[0] == 0, ann.stderr
+    summary = ann.call(lambda connection: ask_summary(connection.link))
+    assert sum(summary.current.files) == 2

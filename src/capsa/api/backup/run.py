@@ -164,10 +164,12 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
     short = [one.id for one in done.targets if one.state == "failed" and one.elsewhere]
     if not short or done.has_enough_targets is None or done.failed or order.rule.stdin_from:
         return done
+    first = done.targets
     async with relying_only_on(connection, short[0]):
         done = await _run_again(connection, order, done)
     done.repaired = False  # nothing was damaged
     await update_targets_after(connection, order, done)
+    done.targets = tuple(one.after(first) for one in done.targets)
     return done
 
 

@@ -30,7 +30,6 @@ from capsa.client.snapshots.settings import (
 from capsa.core.backups import SETTLED_MAX, mark_of
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, TellChain
-from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.commands import Done
 from capsa.core.control.targets import DeviceMark, RelyOnTarget, RemovalsCopied
 from capsa.core.copies.grades import Grade
@@ -66,8 +65,7 @@ async def store_targets(connection: HomeConnection, forget: Collection[str] = ()
         if is_lost or (targets, marks) != (stored.targets, stored.forgotten):
             record = TargetsRecord(VERSION, home.node, int(connection.clock.now()), targets, marks)
             await write_settings_record(connection.files(), record)
-            if not await (await connection.contents()).views(KeyRange(), 1):
-                await count_needed(connection)  # or with locked keys, the status would take the record for a file
+            await count_needed(connection)  # or with locked keys, the status would take the record for a file
 
 
 async def sync_targets(

@@ -47,8 +47,8 @@ async def wait_for_copies(
     from a disk image, and no node runs in it.
 
     While the network has no other node, one target on another disk is enough. Then `on_targets` is called instead: with
-    the targets that are waited for, and with those that have everything. `on_failure` gets each reason why the update of
-    a target has failed, once.
+    the targets that are waited for, and with those that have everything. `on_failure` gets each reason why the update
+    of a target has failed, once.
     """
     link, home, waiting = connection.link, connection.home.node, []
     if keys:

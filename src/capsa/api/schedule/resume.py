@@ -49,6 +49,7 @@ from capsa.api.schedule.backups import (
     list_backups,
     store_settings,
 )
+from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.listing import Snapshot, find_unreadable
@@ -279,6 +280,9 @@ async def resume_backup(
             "backup' again."
         )
     notes += [one.message for one in find_overlaps(connection, [key])]
+    if await ask_targets(connection):
+        with suppress(CapsaError):  # or the status would take the changed settings for files that the targets lack
+            await count_needed(connection)
     if backup.is_unscheduled:
         return Resumption(key, str(place), "", tuple(notes))
     is_locked = not await can_open_unattended(connection)

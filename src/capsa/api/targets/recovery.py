@@ -89,7 +89,8 @@ async def find_target_source(
     listing = await list_states(requests, state_key(keys), salvaging=True)
     if not listing.authentic and not listing.doubtful:
         raise NotFoundError(
-            "No backup to this target was ever finished.", "Recover from another target, or from a member."
+            "This target has no backup: none was ever finished, or its folder 'states' was emptied.",
+            "Recover from another target, or from a member.",
         )
     if listing.newest:
         state = max(listing.newest, key=lambda one: one.name.time).state

@@ -230,6 +230,8 @@ async def _update(
         return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
     if done.lacking:
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
+        if done.lacking == done.elsewhere:
+            advice = "Plug in your other targets, and run 'capsa target sync'. If they are gone, back up each folder."
         return outcome("failed", done.copied, done.repaired, 0, line.failure, advice, elsewhere=done.elsewhere)
     if line.fault is Condition.DAMAGED:
         failure, advice = f"{line.name} has lost data during its update.", "Run 'capsa target sync --check'."

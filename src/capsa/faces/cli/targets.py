@@ -52,9 +52,9 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
             unplug = " It can be unplugged." if one.is_disk and not one.same_disk else ""
             screen.say(safe_line(f"{one.name} has {_what_it_has(one)}: {', '.join(facts)}.{unplug}"))
         elif one.state == "absent" and one.id not in wanted:
-            screen.say(safe_line(f"{one.name} is not plugged in; it is updated when it is back."))
+            screen.say(safe_line(f"{one.name} is not plugged in; the next backup or sync that finds it updates it."))
         else:
-            screen.warn(f"{one.failure} It was not updated. {one.advice}".strip())
+            screen.warn(f"{one.failure} The update of {one.name} is not complete. {one.advice}".strip())
 
 
 def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:

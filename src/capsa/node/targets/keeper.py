@@ -361,7 +361,7 @@ class TargetKeeper(Component, TaskOwner):
         return await self._eviction.find_sole_claims(self.registry.get(target).id)
 
     async def _check_before_removal(self, site: Site) -> None:
-        """Bring a target's record up to date. Raises if there is none, and the target may have the last copy of data."""
+        """Bring a target's record up to date. Raises if there is none, and it may have the last copy of data."""
         try:
             await self._locate(site)
             await self.locations.follow_states(site, await site.states())

@@ -78,6 +78,8 @@ class _Copy(Struct):
     """As `TargetUpdater.still_listed`: these claims count as not released."""
     in_other_stores: Set[bytes] = frozenset()
     """The parts that the stores of other computers on the same target have in full."""
+    lacks_carried: bool = False
+    """Whether data of a carried computer is only on other targets. No count shows whether current files need it."""
     unrecorded: Sequence[ClaimSpan] = ()
     """The claims of the puts that had not ended when the heads were read."""
 
@@ -269,7 +271,11 @@ class TargetUpdater(Component):
                 await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
                 await self._fill_reserve(site, store, prefix)
                 progress.is_finished = True
-            elif progress.lacking == progress.elsewhere and record.excuses(copy.incomplete, marks_of(heads)):
+            elif (
+                progress.lacking == progress.elsewhere
+                and not copy.lacks_carried
+                and record.excuses(copy.incomplete, marks_of(heads))
+            ):
                 await done(excused=state.incomplete, upkeep=now)
                 progress.lacking = set()  # only the earlier snapshots that it is known to lack
 
@@ -470,6 +476,7 @@ class TargetUpdater(Component):
                 True,
             )
             lacking = []
+        copy.lacks_carried |= bool(lacking) and not self._members.is_own(part)
         await self._note_lacking(site, lacking, progress)
         (copy.incomplete if lacking else copy.whole).add(part.digest)
 
