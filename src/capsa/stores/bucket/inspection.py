@@ -49,7 +49,10 @@ class Inspection:
     A media error (`UnreadableError`) is no such failure. It counts like wrong bytes, for the blocks that it affects.
     """
 
-    def __init__(self, context: BucketContext, segments: OpenSegments, lease: Lease, upkeep: Upkeep) -> None:
+    def __init__(
+        self, context: BucketContext, segments: OpenSegments, lease: Lease, upkeep: Upkeep, *, is_read_only: bool
+    ) -> None:
+        self._is_read_only = is_read_only
         self._context = context
         self._requests = context.requests
         self._table = context.table
@@ -204,7 +207,9 @@ class Inspection:
             lost = list[BlockId]()
             if damaged is not None:
                 _log.warning("object %s in the bucket was changed: %d blocks are damaged", stored.name, len(damaged))
-                lost, _ = await self._upkeep.carry(contents, [*damaged, *contents.others], found.data, 0)
+                # Carrying drops the claim parts that keep nothing. A reader needs these, since a state may list them.
+                others = [one for one in contents.others if not (self._is_read_only and one.matches(one.payload))]
+                lost, _ = await self._upkeep.carry(contents, [*damaged, *others], found.data, 0)
                 context.damaged_objects.add(str(stored.name))
                 self._segments.guard.taken_out.append(stored.number)
             if (stamp := found.info.stamp) != stored.stamp:

@@ -204,7 +204,7 @@ class BucketStore(SegmentStore):
         segments = await context.run(Lane.DISK, self._take_over)
         self._uploader = Uploader(context, segments, lease)
         upkeep = Upkeep(context, segments, self._uploader, self.budget)
-        self._inspection = Inspection(context, segments, lease, upkeep)
+        self._inspection = Inspection(context, segments, lease, upkeep, is_read_only=self._read_only)
         self._object_compaction = ObjectCompaction(context, segments, lease, self._uploader, upkeep, self._inspection)
         self._object_compaction.old = set() if self._billed_s_min else None
         self._inspection.suspects = suspects
