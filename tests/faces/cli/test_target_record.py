@@ -356,3 +356,15 @@ def test_after_a_resumed_backup_the_status_can_count_the_files_without_keys(ann)
     assert ann("resume", "docs", "--restore")[0] == 0, ann.stderr
     summary = ann.call(lambda connection: ask_summary(connection.link))
     assert sum(summary.current.files) == 2
+
+
+def test_an_old_disk_image_counts_the_files_that_it_learns_of_from_its_disk(ann):
+    ann.back_up()
+    image = shutil.copytree(ann.home, ann.home.with_name("image"))
+    (ann.docs / "later").write_text("stored after the image was made")
+    ann.back_up()
+    shutil.rmtree(ann.home)
+    image.rename(ann.home)
+    (ann.docs / "later").unlink()
+    assert ann("target", "sync")[0] == 0, ann.stderr
+    assert "Your 3 files are safe on usb" in files(ann)["sentence"]

@@ -203,7 +203,8 @@ class TargetRecovery(Component):
             if blocks:
                 await self._take_blocks(store, part, blocks, progress, target)
                 await self._storage.store.claim(part)
-                if self._members.is_inherited(part):  # the search for these may have ended before
+                # The search for inherited parts may have ended before, and an old disk image lacks its own later parts.
+                if self._members.is_own(part):
                     await self._inheritance.take(part)
                 spared = blocks_only_of(part, omitted, ended)
                 progress.lacking.update(await self._storage.store.missing([one for one in blocks if one not in spared]))
