@@ -39,3 +39,14 @@ def test_a_seed_is_the_same_each_time(seed):
     first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
     assert not first.invariant, format_account(first)
     assert first.schedule == second.schedule
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "seed",
+    [167, 117],
+    ids=["a second disk lacks recovered files", "only a disk that was added later has recovered data"],
+)
+def test_a_seed_that_has_found_a_fault(seed):
+    [account] = run_seeds([seed], jobs=1, workload=YEARS)
+    assert not account.invariant, format_account(account)

@@ -208,7 +208,8 @@ class Verifier(Component):
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
             block.offline |= offline & {device, *preferring(block.id, block.held | offline)[:copies]}
-        await self._seek(blocks, repair=False)
+        # Without members, nobody else brings back what a recovered computer stored and only a target has.
+        await self._seek(blocks, repair=message.repair and self._relies_on_targets)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
         return self._reply(blocks, found.sampled), ()
 
