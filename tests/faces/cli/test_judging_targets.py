@@ -31,7 +31,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture
 def ann(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(addresses, "disk_of", lambda path: path.name == "usb")
+    monkeypatch.setattr(addresses, "disk_of", lambda path: "usb" in path.parts[-2:])
     return Computer(tmp_path, capsys)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from typing import Final
@@ -106,7 +107,7 @@ async def _wait_for_targets(
         lines = await ask_targets(connection)
         behind = (line.id for line in lines if not (line.is_current and line.id in coverage.complete))
         updates = []
-        if due := [target for target in behind if loop_time() >= rests_until.get(target, loop_time())]:
+        if due := [target for target in behind if loop_time() >= rests_until.get(target, -math.inf)]:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(deadline):
                     updates = await update_targets(connection, due)
