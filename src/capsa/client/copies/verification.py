@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Self, TypeVar
 
@@ -20,6 +20,7 @@ from capsa.client.copies.counts import (
     count_proven,
     is_own,
 )
+from capsa.client.copies.replication import locate_versions
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -31,7 +32,14 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+from capsa.errors import (
+    DiskError,
+    IntegrityError,
+    LostConnectionError,
+    NotFoundError,
+    UnknownKindError,
+    UnreachableError,
+)
 from capsa.runtime import in_parallel
 
 R = TypeVar("R")
@@ -65,10 +73,11 @@ async def prove_each(
 ) -> list[VersionCopies]:
     """Prove the copies of those versions that this home lacks, or that another device put.
 
-    For the others, the node's records are right. A version that no node has counts as 0 copies.
+    For the others, the node's records are right. A version that no node has counts as 0 copies. The records also stand
+    in for a proof if the pages that list the blocks of a version are on a target that cannot be read now.
     """
 
-    async def prove(version: VersionEntry) -> VersionCopies | None:
+    async def prove(version: VersionEntry) -> VersionCopies | DiskError | None:
         holdings = partial(find_holdings, link, version, shape=shape)
         try:
             if version.dot.device == home and (await holdings(here_only=True)).least:
@@ -78,9 +87,28 @@ async def prove_each(
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
             return count_proven(version, 0, await ask_copy_rule(link), own=True)
+        except DiskError as error:
+            return error
 
-    found = zip(versions, await _once_a_pack(prove, versions), strict=True)
-    return [replace(copies, version=version) for version, copies in found if copies is not None]
+    found = list(zip(versions, await _once_a_pack(prove, versions), strict=True))
+    proven = [replace(copies, version=version) for version, copies in found if isinstance(copies, VersionCopies)]
+    unread = {version: error for version, error in found if isinstance(error, DiskError)}
+    return proven + await _count_on_targets(link, unread, home=home)
+
+
+async def _count_on_targets(
+    link: HomeLink, unread: Mapping[VersionEntry, DiskError], *, home: NodeId
+) -> list[VersionCopies]:
+    """Do as `prove_each` by the node's records. Raises the error of a version that is neither on a target nor lost."""
+    counted = []
+    for version, known in zip(unread, await locate_versions(link, list(unread), home=home), strict=True):
+        if not (known.targets or known.is_lost_at_nodes):
+            raise unread[version]
+        if known.is_lost_at_nodes or version.dot.device != home:
+            own = await is_own(link, version.dot.device, home=home)
+            copies = 0 if known.is_lost_at_nodes else known.remote + (not known.watched)
+            counted.append(count_proven(version, copies, await ask_copy_rule(link), own=own))
+    return counted
 
 
 async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: Sequence[VersionEntry]) -> list[R]:
