@@ -100,7 +100,7 @@ async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
         raise RefusedError(
             f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged, or your catalog "
             "is incomplete. The bin may have the only good copies of your files.",
-            "See 'capsa status'.",
+            "Run 'capsa target sync', and see 'capsa status'.",
         )
 
 

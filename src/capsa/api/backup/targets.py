@@ -150,9 +150,11 @@ async def relying_only_on(connection: HomeConnection, target: str) -> AsyncItera
 
 
 async def is_calm(connection: HomeConnection) -> bool:
-    """Whether the whole catalog can be read, and the owner has acknowledged every mass change."""
+    """Whether the whole catalog can be read, has no open fork, and the owner has acknowledged every mass change."""
     try:
-        contents = await connection.contents()
+        contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)
+        if any(head.device == chain.device and one is Branch.BEYOND for head, one in contents.branches.items()):
+            return False
         await look_for_changes(connection, contents)
         is_pinned = any(Snapshot.of(one).pinned for one in await find_snapshots(connection))
     except CapsaError:

@@ -128,6 +128,22 @@ def test_the_command_that_finds_a_full_disk_ahead_of_an_old_image_deletes_nothin
     assert ann("target", "sync").last["update"]["freed"] > 5 * MB
 
 
+def test_nothing_is_deleted_until_the_catalog_of_an_old_image_is_joined_with_the_later_one(ann):
+    ann.remove_large()
+    image = shutil.copytree(ann.home, ann.folder / "image")
+    for number in range(4):
+        ann.make(f"later {number}", 1000)
+        ann.backup()
+    shutil.rmtree(ann.home)
+    image.rename(ann.home)
+    ann("put", ann.docs / "note", "--as", "stored on the image", "--copies", 0)
+    for _ in range(2):  # these update the disk without joining, as a node with locked keys does
+        ann("verify", "docs/note")
+    ann(*EMPTY, "--yes", code=Exit.REFUSED)
+    ann("target", "sync")
+    assert ann(*EMPTY, "--yes").last["bytes"] > 5 * MB
+
+
 def test_emptying_a_disk_that_lacks_earlier_snapshots_is_refused(ann):
     ann.make("early", MB)
     ann.backup("--to", ann.usb, "--local-copy", "no")
