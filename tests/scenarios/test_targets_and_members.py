@@ -69,6 +69,36 @@ def test_a_disk_is_not_said_to_have_the_files_of_another_computer(tell):
         await ann.check()
 
 
+def test_the_files_of_another_computer_do_not_count_on_a_disk_that_has_lost_their_catalog(tell):
+    @tell
+    async def story(ann):
+        ann.add_computer("laptop")
+        await ann.circle.met("ann", "laptop")
+        await ann.add(ann.usb, at="laptop")
+        await ann.put("song", at="laptop", wait=True)
+        await ann.update("laptop")
+        earlier = set(ann.usb.objects)
+        await ann.put("letter", at="laptop", wait=True)
+        await ann.update("laptop")
+        for name in set(ann.usb.objects) - earlier:
+            if "/segments/" in name:
+                del ann.usb.objects[name]
+        await ann.add(ann.usb)
+        await ann.put("note", wait=True)
+        await asyncio.sleep(30)
+        await ann.update()
+        await health(ann)
+        assert (await ann.at("ann", drill, everything=True)).outcome == "lost"
+        await ann.update()
+        await asyncio.sleep(30)
+        assert "1 of 3 files is also on usb" in (await health(ann)).sentence
+
+        await ann.update("laptop")
+        await ann.update()
+        await asyncio.sleep(30)
+        assert "Also on usb" in (await health(ann)).sentence
+
+
 def test_a_target_does_not_lower_the_copies_that_members_should_have(tell):
     async def story(ann):
         await ann.circle.cut_power("ben")
@@ -142,6 +172,17 @@ def test_an_emptied_bucket_is_reported_and_filled_again(tell):
         assert "had been emptied" in (await ann.update()).warnings[0]
         assert (await health(ann)).safety == "safe"
         await ann.check()
+
+
+def test_adding_an_emptied_bucket_again_ends_its_green_status(tell):
+    @tell
+    async def story(ann):
+        await add_bucket(ann)
+        await ann.put("note")
+        await ann.update()
+        ann.usb.objects.clear()
+        await add_bucket(ann)
+        assert (await health(ann)).safety == "risk"
 
 
 def test_a_bucket_whose_requests_fail_has_lost_nothing(tell):

@@ -148,6 +148,8 @@ def test_a_check_finds_rot_in_the_store_of_the_computer_that_was_recovered_from(
     rot(ann.usb)
     assert ann("verify", "--deep")[0] == 5
     assert files(ann)["safety"] == "lost"
+    said = ann.text("target", "sync")
+    assert "usb has this computer's files" in said and "usb lacks data of the computer that you recovered from" in said
 
 
 def test_removing_a_target_names_what_only_that_target_has(ann):
@@ -184,6 +186,17 @@ def test_a_failed_restore_lowers_the_counts_at_once(ann, tmp_path):
     assert (files(ann)["safety"], target(ann)["condition"]) == ("lost", "damaged")
     ann.back_up("--local-copy", "no")
     assert (files(ann)["safety"], ann.restored_film()) == ("safe", FILM)
+
+
+def test_a_successful_restore_records_that_another_file_of_the_disk_is_gone(ann):
+    ann.back_up("--local-copy", "no")
+    earlier = set(ann.usb.glob("capsa-target/*/*/segments/*"))
+    (ann.docs / "note").write_text("a second one")
+    ann.back_up()
+    for path in set(ann.usb.glob("capsa-target/*/*/segments/*")) - earlier:
+        path.unlink()
+    assert ann.restored_film() == FILM
+    assert (files(ann)["safety"], target(ann)["condition"]) == ("risk", "damaged")
 
 
 def test_rot_that_a_drill_has_met_counts_until_an_update_has_replaced_it(ann):
@@ -368,3 +381,16 @@ def test_an_old_disk_image_counts_the_files_that_it_learns_of_from_its_disk(ann)
     (ann.docs / "later").unlink()
     assert ann("target", "sync")[0] == 0, ann.stderr
     assert "Your 3 files are safe on usb" in files(ann)["sentence"]
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_backup_needs_no_disk_to_compare_a_file_whose_packs_are_only_there(ann, is_replaced):
+    (ann.docs / "dump").write_text(random.Random(0).randbytes(5_000_000).hex())
+    ann.back_up("--local-copy", "no")
+    if is_replaced:
+        assert recover(ann, ann.usb, "laptop", "--replaces", "Ann") == 0
+        ann.back_up("--adopt")
+    with ann.unplugged():
+        code, documents = ann("backup", str(ann.docs), "--reread")
+    assert code == 4, ann.stderr
+    assert documents[0]["backup"]["stored"] == 0

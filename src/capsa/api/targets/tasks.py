@@ -250,6 +250,11 @@ def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
         warnings.append(f"{name} had been emptied. If that was not you, check who or which rule deletes its files.")
     elif done.found_fault is Condition.DAMAGED:
         warnings.append(f"{name} had lost data, or is an older copy of itself. Its disk may be failing.")
+    if done.lacks_recovered:
+        warnings.append(
+            f"{name} lacks data of the computer that you recovered from, and this computer cannot find that data. "
+            "'capsa verify' names the files. If that computer still exists, run 'capsa repair' there."
+        )
     if done.skipped:
         files = done.skipped[0] + f" and {done.skipped_count - 1:,} more" * (done.skipped_count > 1)
         warnings.append(f"{name} has files that are damaged, or that capsa did not write: {files}. They were skipped.")

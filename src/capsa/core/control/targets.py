@@ -222,6 +222,8 @@ class TargetWork(Message, array_like=True, frozen=True):
     """How many blocks and claim parts an import wanted, but found damaged or missing on the target."""
     found_fault: Condition | None = None
     """`EMPTIED` or `DAMAGED`, if an update found the target so before it copied anything."""
+    lacks_recovered: bool = False
+    """Whether an update has left out recovered data of another computer, because no place had that data."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):

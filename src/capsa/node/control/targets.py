@@ -172,7 +172,9 @@ class TargetHandlers(Component):
             if not expected:
                 raise
             descriptor = None
-        if descriptor is None and (emptied := self._find_same_bucket(address)):
+        if (emptied := self._find_emptied(address, descriptor)) is not None:
+            await self._keeper.locations.note_emptied(emptied.id)
+        if descriptor is None and emptied is not None:
             await self._registry.move(emptied.id, address)
             self._keeper.site(emptied.id).move_to(address)
             line = await self._keeper.describe(self._registry.get(emptied.id))
@@ -208,11 +210,12 @@ class TargetHandlers(Component):
         size = max(here, *(one.size for one in self._registry.records.values()))  # some may have left for targets
         return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()
 
-    def _find_same_bucket(self, address: t.TargetAddress) -> TargetRecord | None:
-        """Return the target that this computer has under the same prefix of the same service."""
+    def _find_emptied(self, address: t.TargetAddress, found: Descriptor | None) -> TargetRecord | None:
+        """Return the target that should be under this prefix of this service, unless it is the one that was `found`."""
         place = address.location, address.endpoint
         records = self._registry.records.values() if address.is_bucket else ()
-        return next((one for one in records if (one.address.location, one.address.endpoint) == place), None)
+        expected = (one for one in records if (one.address.location, one.address.endpoint) == place)
+        return next((one for one in expected if found is None or found.id != one.id), None)
 
     async def _check_is_no_clone(self, known: TargetRecord, message: t.AddTarget) -> None:
         """Raise `RefusedError` if a known target turns up at a second place, and has not simply moved there.

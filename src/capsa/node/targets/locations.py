@@ -155,6 +155,8 @@ class TargetLocations(Component):
             # Only an update finds out which blocks a part with gaps lacks, so such a part needs the gaps of one.
             after = {part: before.get(part, 0) for part in whole}
             after |= {part: before[part] for part in with_gaps - whole if before.get(part)}
+            for digest in await self._find_hidden(found.newest, after):
+                after.pop(digest, None)
             is_damaged = self._registry.get(site.id).is_damaged
             if earlier is not None and not listing.fault and _find_gone_prefixes(earlier.states, found):
                 # The store of another computer is gone or has gone back. That is a loss only if this one relied on it.
@@ -295,6 +297,8 @@ class TargetLocations(Component):
                     after[digest] = 0
                 elif part := await self._storage.readable_part(digest):
                     after[digest] = await self._find_gaps(site, part)
+            for digest in await self._find_hidden(states, after):
+                after.pop(digest, None)
             for span in unrecorded:
                 if span.part in after:
                     after[span.part] |= span.bits
@@ -310,6 +314,23 @@ class TargetLocations(Component):
                 is_catalog_damaged=bool(unchecked) and self._registry.get(site.id).is_catalog_damaged,
             )
             site.forget_reported()
+
+    async def _find_hidden(self, states: Sequence[AuthenticState], gaps: Mapping[bytes, int]) -> set[bytes]:
+        """Return the intact parts that do not count, because the catalog that names their files has lost a page.
+
+        That is the catalog of another computer on a shared target, which only that computer's update repairs.
+        """
+        damaged = set[bytes]()
+        for digest in sorted(digest for digest, bits in gaps.items() if bits):
+            part = await self._storage.readable_part(digest)
+            if part is not None and not self._members.is_own(part):
+                claims = (part.blocks[index][2].claim for index in indexes_of(gaps[digest]))
+                if any(map(is_page_claim, claims)):
+                    damaged.add(digest)
+        hidden, shown = set[bytes](), set[bytes]()
+        for _, state in states if damaged else ():
+            (shown if damaged.isdisjoint(set(state.parts) - state.with_gaps) else hidden).update(state.parts)
+        return {digest for digest in hidden - shown if not gaps.get(digest)}
 
     async def _find_gaps(self, site: Site, part: ClaimPart) -> int:
         """Return the needed blocks of a part that no store on a target has, as bits by their index."""

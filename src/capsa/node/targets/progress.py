@@ -35,7 +35,6 @@ class Progress(Struct):
     unreadable: int = 0
     found_fault: Condition | None = None
     lacks_recovered: bool = False
-    """As in `TargetRecord`."""
 
     def report(self, *, is_done: bool) -> TargetWork:
         return TargetWork(
@@ -55,4 +54,5 @@ class Progress(Struct):
             self.may_lack_newer,
             self.unreadable,
             self.found_fault,
+            self.lacks_recovered,
         )

@@ -118,6 +118,8 @@ class Site(Component):
         """The prefixes that readers search; None until the states were listed."""
         self._struck = set[BlockId]()
         """The damaged blocks that `losses` was told of since the target was last located or updated."""
+        self._has_new_listing = False
+        """Whether a store was opened since the last `report_losses`. Its listing may have missed an object."""
 
     @property
     def requests(self) -> Requests:
@@ -230,6 +232,7 @@ class Site(Component):
         except BaseException:
             one.is_stale = True
             raise
+        self._has_new_listing = True
         return one
 
     async def _serve(self, store: TargetStore) -> None:
@@ -300,6 +303,9 @@ class Site(Component):
             data = await self._search(block, own_prefix)
         if data is None and block not in self._struck:
             await self.report_losses([block], own_prefix)
+        elif self._has_new_listing:
+            with suppress(BucketError):  # a failed request is no loss, and must not cost the block that was read
+                await self.report_losses(own_prefix=own_prefix)
         return data
 
     async def _search(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
@@ -356,7 +362,7 @@ class Site(Component):
 
         One missed block may have shown that a whole object is gone.
         """
-        damaged = set[BlockId]()
+        damaged, self._has_new_listing = set[BlockId](), False
         for prefix in list(self._open):
             async with self.using(prefix) as store:
                 damaged.update(await store.known_damaged())

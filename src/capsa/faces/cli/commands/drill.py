@@ -50,6 +50,10 @@ _TARGET_REASONS: Final = {
 _TARGET_ENDS: Final = {
     Outcome.WAITING: "No connected target is up to date. Run 'capsa target sync', then repeat the drill.",
     Outcome.UNREACHABLE: "The drill is inconclusive. Check that the target is connected, and repeat the drill.",
+    Outcome.LOST: (
+        "The drill failed. Run 'capsa repair' on each computer that backs up to the target, and store again what it "
+        "finds lost."
+    ),
 }
 _ENDS: Final = {
     Outcome.ABSENT: (Exit.UNREACHABLE, "The drill is inconclusive. Plug in a target, and repeat the drill."),
