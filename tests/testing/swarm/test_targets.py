@@ -44,8 +44,12 @@ def test_a_seed_is_the_same_each_time(seed):
 @pytest.mark.full
 @pytest.mark.parametrize(
     "seed",
-    [167, 117],
-    ids=["a second disk lacks recovered files", "only a disk that was added later has recovered data"],
+    [
+        pytest.param(167, id="a second disk lacks recovered files"),
+        pytest.param(117, id="only a disk that was added later has recovered data"),
+        pytest.param(850221, id="recovered data rots on the only disk"),
+        pytest.param(860047, id="the store of another computer loses its catalog"),
+    ],
 )
 def test_a_seed_that_has_found_a_fault(seed):
     [account] = run_seeds([seed], jobs=1, workload=YEARS)

@@ -109,6 +109,7 @@ class Ending:
         for folder in sorted({one.prefix for one in await list_snapshots(connection)}):
             with suppress(NotFoundError):
                 await dismiss_restore(connection, folder)
+            await confirm_changes(connection, folder)
         for paused in (one for one in (await list_backups(connection)).folders if one.state == "paused"):
             await dismiss_backup(connection, paused.key)
         await confirm_changes(connection)
@@ -117,7 +118,9 @@ class Ending:
         """Repair; then remove the versions and forget the snapshots that cannot be read, if no target has them."""
         cast, how = self._cast, Command(home)
         await self._drop_emptied_targets(home)
-        await cast.command(how, repair_copies)
+        for other in (one for one in cast.living if cast.plan.friends and one != home):
+            await self._repair_at(other)  # among members, each computer repairs only its own store on a target
+        await self._repair_at(home)
 
         async def find_unreadable(connection: HomeConnection) -> list[VersionEntry]:
             views = [view async for view in (await connection.contents()).scan("")]
@@ -146,6 +149,11 @@ class Ending:
             cast.tell(f"  {home} gives up {len(versions)} versions and {len(damaged)} snapshots")
             cast.reached.note(Seen.LOSS_NAMED)
         await self._statements.run(how, give_up)
+
+    async def _repair_at(self, home: str) -> None:
+        for medium in self._shelf:
+            self._shelf.plug(medium, home)
+        await self._cast.command(Command(home), repair_copies)
 
     async def _drop_emptied_targets(self, home: str) -> None:
         """Run `target remove --force` for the targets that are on no medium any more."""

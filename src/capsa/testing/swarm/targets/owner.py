@@ -115,7 +115,9 @@ class Owner:
                 if len(self._updaters[update.id].intersection(cast.living)) > 1:
                     cast.reached.note(Seen.TARGET_SHARED)
                 said = f"was told by '{command}' that {update.name} is up to date"
-                await self._statements.check_everything(sight, update.name, said)
+                is_warned = any("that you recovered from" in warning for warning in update.warnings)
+                only_own = update.lacks_other_computers and is_warned
+                await self._statements.check_everything(sight, update.name, said, only_own=only_own)
 
     # --- backups
 
@@ -146,10 +148,15 @@ class Owner:
         await self._check_updates(done.targets, sight, "backup")
         has_members = len(cast.members) > 1 and bool(cast.plan.friends)
         if not done.exit_code and not has_members and not any(one.state == "current" for one in done.targets):
-            violated(Invariant.GREEN_IS_TRUE, f"the backup of {how.home} exits with 0, but updated no target")
+            await self._check_is_on_a_target(done, sight)
         if done.exit_code in _STORED and done.snapshot is not None and any(one.damage for one in self._shelf):
             await self._restore_snapshots(sight, [done.snapshot], only_if_due=True)
         return done
+
+    async def _check_is_on_a_target(self, done: BackupSummary, sight: Sight) -> None:
+        """Check a successful backup that names no target. A disk may have been pulled just after it got the state."""
+        if done.snapshot is None or not await self._statements.is_on_any_target(sight, done.snapshot.id):
+            violated(Invariant.GREEN_IS_TRUE, f"the backup of {sight.home} exits with 0, but no target has it")
 
     async def forget(self, how: Command, medium: Medium, chance: random.Random) -> bool:
         """Forget all snapshots but the last one."""

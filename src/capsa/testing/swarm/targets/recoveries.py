@@ -79,6 +79,7 @@ async def recover_from(cast: Cast, home: str, place: str, connection: HomeConnec
     }
     with (
         mock.patch.multiple("capsa.api.targets.recovery", **simulated),  # type: ignore[call-overload]
+        mock.patch.multiple("capsa.api.targets.other_stores", **simulated),  # type: ignore[call-overload]
         mock.patch("capsa.api.home.create.connect_home", connect_home),
     ):
         entropy = cast.circle.seeds[cast.keys.owner]

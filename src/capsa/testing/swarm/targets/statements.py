@@ -135,14 +135,21 @@ class Statements:
                 found = f"{sight.home} says {health.sentence!r}, but {named} lack {version.key}"
                 violated(Invariant.NAMED_PLACES_RECOVER, found)
 
-    async def check_everything(self, sight: Sight, name: str, said: str) -> None:
+    async def is_on_any_target(self, sight: Sight, snapshot: str) -> bool:
+        """Whether a new computer gets a snapshot from one of a computer's targets."""
+        recoveries = [await self._recoveries.of(copy) for copies in sight.copies.values() for copy in copies]
+        return any(not self.missing_snapshots(sight.home, one, [snapshot]) for one in recoveries)
+
+    async def check_everything(self, sight: Sight, name: str, said: str, *, only_own: bool = False) -> None:
         """Check a target that is said to be up to date: it must have all but the snapshots that it is said to lack.
 
         Among members, a target need not have what the owner's other computers have stored, until these are revoked.
+        The same holds if the command has said that it has `only_own` files, and has warned of the others.
         """
         cast, target = self._cast, sight.targets[name]
         lacks, inherited = tuple(target.lacks or ()), () if target.may_lack_inherited else cast.revoked
-        others = [cast.node(one) for one in cast.computers if cast.plan.friends and one not in {sight.home, *inherited}]
+        excused = cast.computers if cast.plan.friends or only_own else ()
+        others = [cast.node(one) for one in excused if one not in {sight.home, *inherited}]
         files = [one for one in sight.files if one.dot.device not in others]
         own = (one for one in sight.snapshots if one.device not in map(format_id, others))
         snapshots = [one.id for one in own if not (one.damaged or one.unchecked or one.id.startswith(lacks))]
