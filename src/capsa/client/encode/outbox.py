@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Container, Iterable
+from contextlib import suppress
 from typing import Final
 
 from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, keep_small
@@ -16,6 +17,7 @@ from capsa.core.control.commands import Offer, Wanted
 from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
+from capsa.errors import DiskError
 
 _HANDED_AT_ONCE: Final = 2
 """Packs on their way to the home. Its node has some more on their way to the holders."""
@@ -77,8 +79,10 @@ class Outbox:
             wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some)), Wanted)
             self._usable |= dict.fromkeys(some, True)
             for taken in batched([some[index] for index in wanted.indexes], _TAKEN_TOGETHER):
-                reply = await self._link.ask(TakeBack(unknown[taken[0]], tuple(taken)), TakenBack)
-                self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
+                self._usable |= dict.fromkeys(taken, False)
+                with suppress(DiskError):  # they are on a target that is unplugged, so their content is packed again
+                    reply = await self._link.ask(TakeBack(unknown[taken[0]], tuple(taken)), TakenBack)
+                    self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 
     def is_usable(self, pack: BlockId) -> bool:
         """Whether the home has a pack that was secured."""

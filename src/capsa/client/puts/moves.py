@@ -330,7 +330,7 @@ class Mover:
         """Have the home keep pages. Return the `optional` ones that are gone; raise for others."""
         gone: set[BlockId] = set()
         claim = pages[0][0].new.claim
-        wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages)), Wanted)
+        wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True), Wanted)
         for some in batched([pages[index] for index in wanted.indexes], TAKEN_BACK_MAX):
             reply = await self._link.ask(TakeBack(claim, tuple(block for _, block in some)), TakenBack)
             for index, ((one, block), size) in enumerate(zip(some, reply.sizes, strict=True)):
@@ -361,7 +361,7 @@ class Mover:
         if one.old.blocks > 1:
             chunks = (info.block async for info in self._blocks(route, one) if info.block not in one.roots)
             async for ids in abatched(chunks, LIST_MAX):
-                if (await self._link.ask(Offer(one.claim.id, tuple(ids)), Wanted)).indexes:
+                if (await self._link.ask(Offer(one.claim.id, tuple(ids), may_borrow=True), Wanted)).indexes:
                     return True
         return False
 

@@ -152,6 +152,8 @@ class Offer(Message, frozen=True, array_like=True):
     code = 149
     claim: Claim16
     ids: Ids
+    may_borrow: bool = False
+    """Whether a block in another computer's store on a target is enough, because the command lacks the content."""
 
 
 class Wanted(Message, frozen=True, array_like=True):

@@ -77,6 +77,8 @@ class PutHandlers(Component):
     async def _offer(self, session: Session, message: c.Offer, payload: memoryview) -> Answer:
         self._active.add(session, [message.claim])
         kept = set(await self._store.claimed([BlockId(block) for block in message.ids]))
+        if self._targets is not None and not message.may_borrow:
+            kept -= await self._targets.borrowed.find(sorted(kept))
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
         return c.Wanted(wanted, self._batch() if wanted else BATCH_MAX), ()
 
@@ -123,6 +125,8 @@ class PutHandlers(Component):
         missing = await self._store.missing(list(part.sizes))
         if missing and not await self._offloader.complete(part, missing):
             raise ChangedError(f"{len(missing)} blocks of this claim did not reach the node.", "Put the file again.")
+        if self._targets is not None:
+            await self._targets.borrowed.keep_local_copies(part.ids)
         await self._store.claim(part)
         if await self._store.missing(list(part.sizes)):  # before the claim kept them, none was
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")

@@ -25,6 +25,7 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.node.targets.borrowed import BorrowedBlocks
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.eviction import LocalCopyEviction
 from capsa.node.targets.locations import TargetLocations
@@ -78,6 +79,7 @@ class TargetKeeper(Component, TaskOwner):
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._recovered = RecoveredComputers(context, peers)
         self.locations = locations = TargetLocations(context, peers, replication.census, registry, self._recovered)
+        self.borrowed = BorrowedBlocks(context, self._recovered, locations)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
         self.collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
