@@ -112,7 +112,8 @@ class Listing:
         if stamps:
             await context.run(Lane.DISK, context.table.set_stamps, stamps)
         names = [name for name in map(parse_name, listed) if name and await context.is_ours(name.node)]
-        new = [name for name in names if name.number not in uploading]
+        # Another node numbers its objects by itself, so one of them may have the number of a segment in the spool.
+        new = [name for name in names if name.number not in uploading or name.node != context.node]
         self.postponed |= len(new) < len(names)
         for some in batched(new, 4 * AT_ONCE, size_max=_SUMMARIES_SIZE, size=lambda name: name.summary_size):
             if found := [one for one in await in_parallel(self._fetch, some, AT_ONCE) if one]:

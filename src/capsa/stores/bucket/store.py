@@ -506,7 +506,7 @@ class BucketStore(SegmentStore):
         return await self._object_compaction.step()
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
-        if not position:
+        if not position and not self._read_only:  # a reader has no uploader that would empty the spool
             with suppress(BucketError, NoSpaceError):
                 await self._uploader.flush(self._spool.spooled)
         return await self._inspection.scrub(position, size)
