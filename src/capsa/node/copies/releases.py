@@ -111,11 +111,15 @@ class PendingReleases(Component):
             return True  # until they count as lost
         return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
-    async def ended(self, note: ReleaseNote) -> None:
-        """Take note of a release that another node sent, and that is in the store already."""
+    async def ended(self, note: ReleaseNote, *, is_explained: bool = False) -> None:
+        """Take note of a release that another node sent, and that is in the store already.
+
+        Unless it `is_explained` by a catalog that the targets get, they wait until the removal is copied into one.
+        """
         self._storage.released.set()
         if note.owner == self._config.owner:  # another device may have released what this home claimed
-            await self._on_disk(partial(self._claims.end_from_elsewhere, note, has_targets=self.has_targets()))
+            must_wait = self.has_targets() and not is_explained
+            await self._on_disk(partial(self._claims.end_from_elsewhere, note, has_targets=must_wait))
 
     async def learn(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
         """Ask nodes that lack blocks whether their claims were released; keep the releases, and return the claims."""

@@ -27,6 +27,7 @@ from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
 from capsa.stores.bucket.base import BucketError
+from capsa.stores.segments import SegmentStore
 from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import States, list_states
 from capsa.stores.targets.store import TargetStore
@@ -134,7 +135,7 @@ class TargetRecovery(Component):
         await store.salvage_again()
         return await self._take_in(site, store, states, progress)
 
-    async def _take_in(self, site: Site, store: StoreWithReleases, states: States, progress: Progress) -> list[Head]:
+    async def _take_in(self, site: Site, store: TargetStore, states: States, progress: Progress) -> list[Head]:
         """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
         if states.newest is None:
             return []
@@ -145,16 +146,48 @@ class TargetRecovery(Component):
         await self._take_old_heads(states)
         progress.skipped.update(map(str, states.rejected))
         await self.learn(state)
+        await self.follow_releases(store, states)
         progress.as_of = max(progress.as_of, name.time)
         progress.unasked.update(state.unasked)
         if state.incomplete and (complete := await states.last_complete()):
             progress.complete_as_of = min(progress.complete_as_of or complete.name.time, complete.name.time)
         return [Head.parse(signed, self._config.network) for signed in state.heads]
 
+    async def follow_releases(self, store: TargetStore, states: States) -> None:
+        """Take in all releases in a store, unless this computer may lack a head that explains them.
+
+        A state does not list the parts that are released, but this computer may have them from an earlier state. It
+        would take the deletion of their blocks for a loss.
+        """
+        if states.newest is None or states.rejected_newer:
+            return
+        heads = [Head.parse(signed, self._config.network) for signed in states.newest.state.heads]
+        if all(head.sequence <= self._members.floor(head.device) for head in heads):
+            await self._take_releases(await self.find_releases(store, self._segments))
+
+    async def find_releases(self, source: SegmentStore, lacking: SegmentStore) -> list[bytes]:
+        """Return the signed releases in a `source` store that end claims which are still open in the `lacking` one."""
+        owner, found, after = self._config.owner, dict[bytes, None](), b""
+        while claims := await lacking.open_claims(owner, after, LIST_MAX):
+            after, left = claims[-1], await source.released(owner, claims)
+            while left and (notes := await source.releases(owner, sorted(left), LIST_MAX)):
+                found |= dict.fromkeys(notes)
+                ended = {claim for signed in notes for claim in ReleaseNote.parse(signed, self._config.network).claims}
+                left = left - ended if left & ended else set()
+        return list(found)
+
     async def _take_releases(self, releases: Sequence[bytes]) -> None:
         for signed in releases:
             await self._storage.store.release(note := ReleaseNote.parse(signed, self._config.network))
-            await self._releases.ended(note)
+            # The catalog that explains a release of inherited claims comes with it, and goes to the targets, too.
+            await self._releases.ended(note, is_explained=not await self._ends_own_claims(note))
+
+    async def _ends_own_claims(self, note: ReleaseNote) -> bool:
+        """Whether a release ends a claim that this computer has signed itself."""
+        for digest in await self._on_disk(self._state.copies.parts_with, note.claims):
+            if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
+                return True
+        return False
 
     async def learn(self, state: TargetState) -> None:
         """Take in the members, the secrets and the heads of a state."""

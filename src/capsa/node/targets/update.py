@@ -224,7 +224,8 @@ class TargetUpdater(Component):
             await self._find_damage(site, store, others, check=check)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             copy.in_other_stores = await self._find_in_other_stores(site, others)
-            releases = await self._find_releases(store) if upkeep else []
+            # The releases of this moment precede the state that is written.
+            releases = await self._recovery.find_releases(self._segments, store) if upkeep else []
             copy.still_listed = await self.still_listed()
             releases = self._without(releases, copy.still_listed)
             await self._repair(site, store, progress)
@@ -322,11 +323,18 @@ class TargetUpdater(Component):
         for prefix, states in found.authentic.items() if known else ():
             signed = states.newest.state.heads if states.newest and prefix != used else ()
             heads = [Head.parse(one, self._config.network) for one in signed]
-            if any(head.sequence > known.get(head.device, head.sequence) for head in heads):
-                await self._recovered.note(heads)
-                async with site.using(prefix) as store:
-                    await store.compare()
+            if not any(head.device in known for head in heads):
+                continue
+            is_ahead = any(head.sequence > known.get(head.device, head.sequence) for head in heads)
+            if not is_ahead and prefix not in await site.used_prefixes():
+                continue
+            async with site.using(prefix) as store:
+                await store.compare()
+                if is_ahead:
+                    await self._recovered.note(heads)
                     await self._recovery.take_in(site, store, states, Progress())
+                else:  # releases reach a store up to a day later than the heads that explain them
+                    await self._recovery.follow_releases(store, states)
 
     async def _find_damage(
         self, site: Site, store: TargetStore, others: Sequence[AuthenticState], *, check: bool
@@ -566,17 +574,6 @@ class TargetUpdater(Component):
             await self._registry.change(site.id, state=str(name), state_digest=state.digest)
 
     # --- upkeep
-
-    async def _find_releases(self, store: TargetStore) -> list[bytes]:
-        """Return the signed releases that the target lacks. Those of this moment precede the state that is written."""
-        owner, found, after = self._config.owner, dict[bytes, None](), b""
-        while claims := await store.open_claims(owner, after, LIST_MAX):
-            after, left = claims[-1], await self._segments.released(owner, claims)
-            while left and (notes := await self._segments.releases(owner, sorted(left), LIST_MAX)):
-                found |= dict.fromkeys(notes)
-                ended = {claim for signed in notes for claim in ReleaseNote.parse(signed, self._config.network).claims}
-                left = left - ended if left & ended else set()
-        return list(found)
 
     async def _release(self, store: TargetStore, releases: Sequence[bytes], states: States) -> None:
         """Pass on releases, and move what nothing keeps any more into the target's bin."""

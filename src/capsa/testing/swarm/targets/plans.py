@@ -31,6 +31,7 @@ _FEATURE_SHARES: Final = {
     Feature.OLD_FILES: 0.8,
     Feature.PACKED_FILES: 0.85,
 }
+_FOLLOWING_SHARE: Final = 0.25
 _CLEARANCE_SHARE: Final = 0.3
 _KILLED: Final = (Does.BACKUP, Does.BACKUP_AGAIN, Does.SYNC, Does.VERIFY, Does.FORGET)
 _KILLED_SHARE: Final = 0.05
@@ -64,6 +65,8 @@ def draw_with_targets(seed: int) -> YearsPlan:
         episode = _episode(chance, plan)
         is_done_already = episode[1] == steps[-1] and episode[0][0] in {Does.ADD, Does.SWAP} and len(steps) == 2
         steps += episode[2:] if is_done_already else episode
+    if not friends and len(desks) > 1 and dice(seed, "shared target").random() < _FOLLOWING_SHARE:
+        steps += _following(plan)
     return replace(plan, acts=tuple(_act(chance, *step) for step in steps))
 
 
@@ -118,6 +121,14 @@ def _episode(chance: random.Random, plan: YearsPlan) -> list[_Step]:
         episodes += [[*_at(desk, one, (Does.ADD, Does.BACKUP, Does.VANISH, read))]] * 3
     first, *rest = chance.choice(episodes)
     return [first, *(step for step in rest if step[0] not in _OPTIONAL or chance.random() < 0.9)]
+
+
+def _following(plan: YearsPlan) -> Iterator[_Step]:
+    """Yield acts in which the first computer frees space on a shared target, and the second one keeps up with that."""
+    (first, second), medium = plan.desks, plan.media[0]
+    yield from _at(first, medium, (Does.ADD, Does.BACKUP, Does.FORGET, *(Does.DAYS, Does.SYNC) * 3))
+    yield from _at(second, medium, (Does.ADD, Does.VERIFY))
+    yield from _at(first, medium, (Does.ADD, Does.BACKUP))
 
 
 def _at(desk: str, medium: str, kinds: Sequence[Does]) -> list[_Step]:
