@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import AsyncExitStack
 from pathlib import Path
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,6 +25,7 @@ from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot, is_on_enough_targets
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.targets.listing import ask_coverage, ask_targets, warn_of_overdue_targets
+from capsa.api.targets.sole_copies import is_borrowing
 from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.ids import NodeId
@@ -31,6 +33,12 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError
 from capsa.platform.machine.power import stay_awake
 from capsa.runtime import loop_time
+
+_BORROWING: Final = (
+    "This backup is not complete: its unchanged files are only in the backup of the computer that you recovered from, "
+    "and that computer can delete them. Plug in the target that you recovered from, make sure that it has space, and "
+    "back up again."
+)
 
 
 async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
@@ -61,6 +69,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                 await update_targets_after(connection, order, done)
                 done = await _replace_lost_data(connection, order, done)
                 done = await _fill_from_folder(connection, order, done)
+                await _fail_if_borrowing(connection, done)
         except CapsaError as error:
             failure = error
             raise
@@ -171,6 +180,14 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
     await update_targets_after(connection, order, done)
     done.targets = tuple(one.after(first) for one in done.targets)
     return done
+
+
+async def _fail_if_borrowing(connection: HomeConnection, done: BackupSummary) -> None:
+    """Fail a run whose snapshot another computer could damage, because no target could be updated."""
+    is_on_no_target = done.targets and all(one.state != "current" for one in done.targets)
+    if is_on_no_target and done.snapshot is not None and await is_borrowing(connection, done.snapshot.id):
+        done.failed, done.failure = max(1, done.failed), done.failure or _BORROWING
+        done.warnings += (_BORROWING,)
 
 
 async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:

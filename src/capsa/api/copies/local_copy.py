@@ -11,7 +11,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
-from capsa.client.copies.counts import BATCH_MAX, find_borrowed
+from capsa.client.copies.counts import BATCH_MAX
 from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import Batches, Job
 from capsa.core.catalog.entries import VersionEntry
@@ -57,8 +57,6 @@ async def _choose(connection: HomeConnection, sources: PutSources, size: int | N
             return False
     # Most folders fit as a whole, which needs no look into the catalog.
     fits = await _fits(sources, room.room // 2) if size is None else size <= room.room // 2
-    if not any(earlier) and await find_borrowed(connection.link, sample, home=connection.home.node):
-        return fits  # the unchanged files are stored again, too
     return fits or await _fits(sources, room.room // 2, contents)
 
 

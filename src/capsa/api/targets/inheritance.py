@@ -1,4 +1,4 @@
-"""Tell the node what the revoked computers' catalogs need, before it updates a target from their claims."""
+"""Tell the node what the catalogs of other computers need, if it copies their data to its targets."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.home.connection import HomeConnection
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.replication import ask_summary
+from capsa.client.copies.replication import ask_summary, glance_at_summary
 from capsa.client.needs.count import count_files
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.errors import CapsaError
@@ -35,3 +35,16 @@ async def count_inherited(connection: HomeConnection) -> bool:
         if summary.unchecked or (is_doubtful and summary.current is None):
             await count_files(link, await connection.contents(), summary, connection.clock.now())
     return True
+
+
+async def count_carried(connection: HomeConnection) -> None:
+    """Count the needed data if a shared target has brought a catalog that no other node can vouch for.
+
+    Without that count, a status with locked keys could not tell whether the files of that catalog are all there.
+    """
+    link = connection.link
+    if connection.opened is not None and connection.facts.members < 2:
+        with suppress(CapsaError):  # then the status asks for a count
+            if (await glance_at_summary(link)).unchecked:
+                summary = await ask_summary(link)
+                await count_files(link, await connection.contents(), summary, connection.clock.now())

@@ -29,6 +29,17 @@ async def describe_sole_copies(connection: HomeConnection, target: TargetLine) -
     return f"Only {target.name} has some of your data."
 
 
+async def is_borrowing(connection: HomeConnection, snapshot: str) -> bool:
+    """Whether the snapshot with this id needs data that only the store of another computer on a target has."""
+    if not (claims := await _ask_sole_claims(connection, "")):
+        return False
+    needed, snapshot_bits = await NeededData.open(connection.link, await connection.contents()), 0
+    async for need in needed.everything():
+        if need.claim in claims:
+            snapshot_bits |= need.snapshots
+    return any(one.id == snapshot for one in needed.select(snapshot_bits))
+
+
 async def _ask_sole_claims(connection: HomeConnection, target: str) -> set[bytes]:
     found, after = set[bytes](), b""
     with suppress(UnknownKindError):  # a node of an earlier release still runs

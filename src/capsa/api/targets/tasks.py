@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
-from capsa.api.targets.inheritance import count_inherited
+from capsa.api.targets.inheritance import count_carried, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import advise_emptying, choose_collection, offer_releases
@@ -174,6 +174,8 @@ async def update_targets(
         await _update(connection, line, task, may_delete, progress, drop_removed=drop_removed)
         for line in chosen.values()
     ]
+    if chosen:
+        await count_carried(connection)
     if not has_inherited and len(chosen) < 2:
         return updates
     # A target may have brought files that this computer did not know. That count and the earlier targets lack them.
@@ -253,7 +255,7 @@ def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
     if done.lacks_recovered:
         warnings.append(
             f"{name} lacks data of the computer that you recovered from, and this computer cannot find that data. "
-            "'capsa verify' names the files. If that computer still exists, run 'capsa repair' there."
+            "'capsa verify' names the files. Back them up again on a computer that still has them."
         )
     if done.skipped:
         files = done.skipped[0] + f" and {done.skipped_count - 1:,} more" * (done.skipped_count > 1)

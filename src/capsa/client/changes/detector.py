@@ -42,7 +42,7 @@ class What(StrEnum):
     NEW = "new"
     UNCHANGED = "unchanged"
     LOST = "lost"
-    """The same bytes, but no node has the stored ones now, or none keeps them for this computer."""
+    """The same bytes, but no node has the stored ones now."""
     CHANGED = "changed"
 
 
@@ -110,17 +110,16 @@ class ChangeDetector:
         for key in await self._catalog.find_lost([version for job, version in held if job.key in known]):
             del known[key]
         doubted = (version for job, version in held if contents.partial or job.key not in known)
-        given_up = await self._catalog.give_up_released([*doubted, *unread])
-        given_up |= await self._catalog.give_up_borrowed([*(version for _, version in held), *unread])
+        released = await self._catalog.give_up_released([*doubted, *unread])
         for job, version in held:
-            if version.claim in given_up:
+            if version.claim in released:
                 known.pop(job.key, None)
             elif job.key in known:
                 statuses[job.key] = FileStatus(job, What.UNCHANGED, version, metadata=known[job.key])
         unknown = [(job, version) for job, version in held if job.key not in known]
         for some in batched(unknown, COMPARED_TOGETHER, size_max=STEP_SIZE, size=lambda pair: pair[1].size):
             compared = await self._compare(some)
-            for status in await self._compare_modes(compared if once else await self._prove(compared, given_up)):
+            for status in await self._compare_modes(compared if once else await self._prove(compared, released)):
                 statuses[status.job.key] = status
         await self._catalog.prove(unread)  # one of them may have the same bytes
         return [statuses[job.key] for job in jobs]
@@ -186,7 +185,7 @@ class ChangeDetector:
         roots = await self._roots.read([one.version for one in unchanged if one.version and not _has_its_mode(one)])
         return [_with_metadata(one, roots) for one in statuses]
 
-    async def _prove(self, statuses: Sequence[FileStatus], given_up: Container[ClaimId]) -> list[FileStatus]:
+    async def _prove(self, statuses: Sequence[FileStatus], released: Container[ClaimId]) -> list[FileStatus]:
         """Mark unchanged files as lost if no node keeps their blocks; forget fingerprints of incomplete ones."""
         same = [status.version for status in statuses if status.what is What.UNCHANGED and status.version]
         found = await self._catalog.prove(same)
@@ -195,7 +194,7 @@ class ChangeDetector:
             copies = found.get(status.version.claim) if status.version else None
             if status.what is not What.UNCHANGED or status.version is None:
                 proven.append(status)
-            elif status.version.claim in given_up or (copies is not None and not copies.durable):
+            elif status.version.claim in released or (copies is not None and not copies.durable):
                 proven.append(replace(status, what=What.LOST, seen=None))
             else:
                 proven.append(replace(status, seen=None) if copies is not None and copies.under_replicated else status)

@@ -15,7 +15,7 @@ from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
 from capsa.client.commit.changes import Arrival, Change, ChangeSet
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
-from capsa.client.copies.counts import VersionCopies, ask_copies, find_borrowed
+from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.copies.replication import ask_replication, do_all_answer, glance_at_summary
 from capsa.client.copies.verification import prove_each
 from capsa.client.scan.jobs import Stored
@@ -102,13 +102,6 @@ class Catalog:
                 released.update(claims[index] for index in found.indexes)
         self._given_up |= released
         return released
-
-    async def give_up_borrowed(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
-        """Give up those versions that another computer can delete from a shared target; return their claims."""
-        borrowed = await find_borrowed(self._link, versions, home=self._owner.device)
-        self._given_up |= borrowed
-        self._out_of_reach |= borrowed  # their caps still work
-        return borrowed
 
     def expect(self, key: str, expected: Expected) -> None:
         """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected.

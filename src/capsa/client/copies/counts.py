@@ -76,16 +76,6 @@ async def is_own(link: HomeLink, device: NodeId, *, home: NodeId) -> bool:
     return False
 
 
-async def find_borrowed(link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId) -> set[ClaimId]:
-    """Return the claims of those versions that another computer can delete from a target without this `home`."""
-    lenders = set[NodeId]()
-    for device in sorted({version.dot.device for version in versions} - {home}):
-        with suppress(UnknownKindError):  # a node of an older capsa still runs
-            if (await link.ask(TellDevice(device), DeviceReport)).is_lender:
-                lenders.add(device)
-    return {version.claim for version in versions if version.dot.device in lenders}
-
-
 async def wait_for_inheritance(link: HomeLink) -> None:
     """Wait until the node has asked the members that answer for the claims of revoked computers."""
     while True:

@@ -97,8 +97,6 @@ class DeviceReport(Message, frozen=True, array_like=True):
     newest_merged: bool = False
     acknowledged: bool = False
     """Whether the owner has accepted the loss of its newest catalog, so that readers wait for no offline member."""
-    is_lender: bool = False
-    """Whether it can delete its files from a shared target without knowing that this computer needs them."""
 
 
 class FindReleased(Message, frozen=True, array_like=True):

@@ -268,7 +268,8 @@ class HeldBack(Message, frozen=True, array_like=True):
 class ListSoleClaims(Message, frozen=True, array_like=True):
     """Ask for the next claims that would be lost without a target, behind the claim `after`.
 
-    The reply is `SoleClaims`.
+    With an empty `id`, ask for this computer's claims that would be lost without the stores of other computers on its
+    targets. The reply is `SoleClaims`.
     """
 
     code = 314

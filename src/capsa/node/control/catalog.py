@@ -74,7 +74,6 @@ class CatalogHandlers(Component):
     ) -> None:
         super().__init__(context)
         self._writes = targets.writes if targets else None
-        self._borrowed = targets.borrowed if targets else None
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._fetcher = replication.fetcher
@@ -290,7 +289,6 @@ class CatalogHandlers(Component):
             given_up=self._members.has_given_up(device),
             newest_merged=any(self._members.has_merged(head) for head in newest_heads if head.device == device),
             acknowledged=any(head.digest in acknowledged for head in newest_heads if head.device == device),
-            is_lender=self._borrowed is not None and self._borrowed.is_lender(device),
         ), ()
 
     def _parse_head(self, signed: bytes) -> Head:

@@ -141,7 +141,8 @@ class TargetHandlers(Component):
 
     async def _list_sole_claims(self, session: Session, message: t.ListSoleClaims, payload: memoryview) -> Answer:
         if not message.after or message.id not in self._sole_claims:
-            self._sole_claims[message.id] = await self._keeper.find_sole_claims(message.id)
+            search = self._keeper.find_sole_claims(message.id) if message.id else self._keeper.find_borrowing_claims()
+            self._sole_claims[message.id] = await search
         claims = self._sole_claims[message.id]
         first = bisect_right(claims, message.after)
         if first == len(claims):

@@ -4,7 +4,7 @@ The `registry` has what is known of each target, and a `site` is the way to one.
 deletes from it, and `eviction` frees the home's disk of what it has. `recovery` takes in the owner's data from it, and
 `seeding` another member's. `other_stores` recovers from the data directory or the bucket of a node that is gone.
 `writes` lets a target hold the writes of programs while the network has no other node. `locations` records what
-each target has. `recovered` knows whose data a recovery has brought, and `borrowed` keeps puts from depending on it.
+each target has. `recovered` knows whose data a recovery has brought, and `borrowed` keeps new data independent of it.
 
 May use, of the packages beside it: `blocks`, `copies`, `members`, `state`.
 """

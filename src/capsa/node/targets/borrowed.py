@@ -1,58 +1,125 @@
-"""Keep new files from depending on the store of another computer on a shared target.
+"""Keep this computer's data from depending on the store of another computer on a shared target.
 
-A recovery leaves the content of files on the target. Unless the computer that wrote this content is revoked, the
-content is only *borrowed*: that computer cannot see the claims of this one, and deletes what it does not need itself.
-So a put never deduplicates against borrowed blocks. It stores them again, and an update copies them to this computer's
-own store on the target.
+A recovery leaves the content of files on the target. Unless this computer takes over the store that has this content,
+the content is only *borrowed*: the computer that uses that store cannot see the claims of this one, and deletes what it
+does not need itself. A finished update copies all that this computer claims to its own store. Until then:
+
+- A put does not deduplicate against borrowed blocks.
+- A snapshot, a copy or a move has no content to store, and does claim borrowed blocks. If the update fails, these
+  blocks are fetched to this computer. A backup fails if its snapshot still depends on any.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
+from contextlib import suppress
 
 from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart
 from capsa.core.copies.locations import find_counting_targets
-from capsa.core.ids import BlockId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
+from capsa.errors import IntegrityError, NotFoundError
+from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
+from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.locations import TargetLocations
-from capsa.node.targets.recovered import RecoveredComputers
+from capsa.node.targets.recovery import live_blocks
+from capsa.node.targets.registry import TargetRegistry
+from capsa.stores.targets.tier import NOWHERE
 
 
 class BorrowedBlocks(Component):
-    """Tells which data on the targets another computer may delete."""
+    """Finds the blocks that another computer may delete from the targets, and keeps local copies of them."""
 
-    def __init__(self, context: NodeContext, recovered: RecoveredComputers, locations: TargetLocations) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, registry: TargetRegistry, locations: TargetLocations
+    ) -> None:
         super().__init__(context)
-        self._tier = self._storage.tier
+        self._members = peers.members
+        self._segments = self._storage.segments
+        self._places = self._storage.tier.places
         self._rows = self._state.target_parts
-        self._recovered = recovered
+        self._registry = registry
         self._locations = locations
+        self._signers: dict[bytes, NodeId] = {}
+        """The computers that signed claim parts, by the digests of these parts."""
 
-    def is_lender(self, device: NodeId) -> bool:
-        """Whether the files of a device may be borrowed, and no member can keep them for this computer."""
-        return self._locations.rule().replace_members and device in self._recovered.carried()
+    # --- puts
 
     async def find(self, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Return those blocks that have no local copy, and may be only in the stores of other computers."""
-        return await self._find_foreign(await self._tier.only_on_targets(blocks))
+        borrowed = set[BlockId]()
+        for some in batched(blocks, LIST_MAX) if self._may_have_any() else ():
+            borrowed |= await self._find_foreign(await self._storage.tier.only_on_targets(some))
+        return borrowed
 
     async def keep_local_copies(self, blocks: Sequence[BlockId]) -> None:
         """Stop relying on other computers' stores for those blocks that a put has stored here again.
 
         Otherwise a backup without a local copy would drop these blocks at once, because a target seems to have them.
         """
-        for some in batched(blocks, LIST_MAX):
-            if foreign := await self._find_foreign(await self._tier.places.find(some)):
-                await self._tier.places.remove_blocks(await self._storage.segments.present(sorted(foreign)))
+        for some in batched(blocks, LIST_MAX) if self._may_have_any() else ():
+            if foreign := await self._find_foreign(await self._places.find(some)):
+                await self._places.remove_blocks(await self._segments.present(sorted(foreign)))
+
+    # --- claims that no update has copied
+
+    async def find_claims(self) -> set[ClaimId]:
+        """Return this computer's claims on borrowed blocks."""
+        claims = set[ClaimId]()
+        async for part, borrowed in self._borrowing_parts():
+            claims.update(item.claim for item in part.items if not borrowed.isdisjoint(item.ids))
+        return claims
+
+    async def fetch_claimed(self) -> None:
+        """Keep local copies of the borrowed blocks that this computer claims, until its targets have them.
+
+        Nothing is fetched if they would take over half of the spare space. Raises `DiskError` if a target fails.
+        """
+        sizes = {block: part.sizes[block] async for part, borrowed in self._borrowing_parts() for block in borrowed}
+        if not sizes or 2 * sum(sizes.values()) > await self._storage.store.room_to_spare():
+            return
+        for block in sorted(sizes):
+            with suppress(IntegrityError, NotFoundError):  # the read has recorded the damage
+                await self._storage.store.put(NO_CLAIM, [(block, await self._storage.store.get(block))])
+                await self._places.remove_blocks([block])
+                await self._places.add(NOWHERE, {block: sizes[block]})
+
+    async def _borrowing_parts(self) -> AsyncIterator[tuple[ClaimPart, set[BlockId]]]:
+        """Yield this computer's claim parts that no target has in full, each with its borrowed blocks."""
+        if not self._may_have_any():
+            return
+        lacking = [await self._on_disk(self._rows.lacking, target) for target in list(self._registry.records)]
+        for digest in sorted(set.intersection(*lacking)) if lacking else ():
+            if (part := await self._storage.readable_part(digest)) and part.home == self._config.node:
+                yield part, await self.find(list(await live_blocks(self._segments, part, self._clock.now())))
+
+    # --- whose store has a block
+
+    def _may_have_any(self) -> bool:
+        """Whether any block has been left on a target, and the owner has another computer that may still be in use."""
+        members, chain = self._members, self._members.chain.own
+        own = {self._config.node, chain.device, *chain.ended}
+        return self._places.exists and any(
+            head.device not in own and not members.is_revoked(self._config.owner, head.device)
+            for head, _ in members.own_newest()
+        )
 
     async def _find_foreign(self, blocks: Collection[BlockId]) -> set[BlockId]:
         """Return the blocks that another computer claims, unless a target has them under a claim of this computer."""
-        if not blocks or not self._recovered.carried():
+        if not blocks:
             return set()
-        covering = await self._storage.segments.covering(sorted(blocks), self._config.owner)
+        covering = await self._segments.covering(sorted(blocks), self._config.owner)
         spans = await self._on_disk(self._rows.spans, sorted({claim for _, claim in covering}))
-        gaps = await self._on_disk(self._rows.of_parts, {span.part for span in spans})
-        targets_of_own_claims = find_counting_targets(spans, gaps, self._locations.rule())
-        foreign = {block for block, claim in covering if claim not in targets_of_own_claims}
-        return foreign - {block for block, claim in covering if targets_of_own_claims.get(claim)}
+        parts = {digest for digest in sorted({span.part for span in spans}) if await self._is_for_own_store(digest)}
+        gaps = await self._on_disk(self._rows.of_parts, parts)
+        own_claims = find_counting_targets((one for one in spans if one.part in parts), gaps, self._locations.rule())
+        foreign = {block for block, claim in covering if claim not in own_claims}
+        return foreign - {block for block, claim in covering if own_claims.get(claim)}
+
+    async def _is_for_own_store(self, digest: bytes) -> bool:
+        """Whether this computer has signed a claim part, or a computer whose stores on targets it has taken over."""
+        if digest not in self._signers and (part := await self._storage.readable_part(digest)):
+            self._signers[digest] = part.home
+        return self._signers.get(digest) in {self._config.node, *self._members.roster.predecessors(self._config.node)}

@@ -175,6 +175,10 @@ class LocalCopyEviction(Component):
         claims = set[ClaimId]()
         async for sizes in self._only_on(target):
             claims.update(claim for _, claim in await self._segments.covering(list(sizes), self._config.owner))
+        return await self.without_copy_at_members(claims)
+
+    async def without_copy_at_members(self, claims: Set[ClaimId]) -> list[ClaimId]:
+        """Return those claims of which the members have no full copy, in order."""
         sole, everyone = list[ClaimId](), dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
         for some in batched(sorted(claims), LIST_MAX):
             counted, _ = await self._on_disk(self._state.copies.statuses, some, everyone)

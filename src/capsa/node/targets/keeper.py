@@ -79,7 +79,7 @@ class TargetKeeper(Component, TaskOwner):
         self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._recovered = RecoveredComputers(context, peers)
         self.locations = locations = TargetLocations(context, peers, replication.census, registry, self._recovered)
-        self.borrowed = BorrowedBlocks(context, self._recovered, locations)
+        self.borrowed = BorrowedBlocks(context, peers, registry, locations)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
         self.collector = TargetCollector(context, peers, registry, self._updater)
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
@@ -288,6 +288,8 @@ class TargetKeeper(Component, TaskOwner):
             if isinstance(error, NoSpaceError):
                 with suppress(CapsaError):
                     await self.collector.drop_unwritten(site)
+            with suppress(CapsaError):
+                await self.borrowed.fetch_claimed()
             raise
         finally:
             site.was_ahead = progress.was_ahead
@@ -361,6 +363,10 @@ class TargetKeeper(Component, TaskOwner):
         """Return the claims that would be lost without a target, in order."""
         await self._eviction.rely_on_targets(for_local_damage=True)
         return await self._eviction.find_sole_claims(self.registry.get(target).id)
+
+    async def find_borrowing_claims(self) -> list[ClaimId]:
+        """Return this computer's claims that would be lost if another one deleted its data from a target, in order."""
+        return await self._eviction.without_copy_at_members(await self.borrowed.find_claims())
 
     async def _check_before_removal(self, site: Site) -> None:
         """Bring a target's record up to date. Raises if there is none, and it may have the last copy of data."""

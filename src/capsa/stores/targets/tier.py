@@ -47,6 +47,11 @@ class PlaceTable:
         self.has_changed = False
         """Whether rows were written since this was cleared."""
 
+    @property
+    def exists(self) -> bool:
+        """Whether the table has ever had a row."""
+        return self._connection is not None
+
     async def open(self) -> None:
         if await self._run(file_status, self._disk, TABLE_NAME):
             await self._run(self._connect)

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import shutil
 from contextlib import contextmanager
 
 import pytest
 
+import capsa
 from capsa.faces.cli.exits import Exit
 from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
+from tests.faces.cli.inprocess import run
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -36,14 +39,28 @@ def unplugged(ann):
     plug_in()
 
 
-@pytest.fixture
-def copy(ann):
+async def start_and_stop_node(home):
+    async def stop(client):
+        await client.status()
+        node.cancel()
+
+    async with asyncio.TaskGroup() as group:
+        node = group.create_task(capsa.run_node(home, faces=[stop], listen=[], lan=False, map_port=False))
+
+
+@pytest.fixture(params=["only computer", "replacement", "has run a node"])
+def copy(ann, request):
     """Back up packed and unpacked files, and set up a laptop from the disk. Return the laptop's copy of the folder."""
     ann.make("large", 3 * MB)
     (ann.docs / "text").write_text(random.Random(0).randbytes(2 * MB).hex())
     for number in range(5):
         ann.make(f"small {number}", 30_000)
+    if request.param == "has run a node":  # then the laptop takes it for a member that is offline
+        asyncio.run(start_and_stop_node(ann.home))
     ann.backup("--to", ann.usb)
+    if request.param == "replacement":
+        ann.recover(ann.usb, "--replaces", "Ann")
+        ann.backup("--adopt")
     with at_the_laptop(ann):
         ann.recover(ann.usb, "--replaces", "", "--name", "Laptop")
         ann("restore", "docs", "-o", ann.folder / "copy")
@@ -57,9 +74,9 @@ def delete_everything_on_the_first_computer(ann):
     assert ann(*EMPTY, "--yes").last["bytes"] > 5 * MB
 
 
-@pytest.mark.parametrize("local_copy", ["yes", "no"])
-@pytest.mark.parametrize("trouble", [full, unplugged])
-@pytest.mark.parametrize("path", ["docs", "other"])
+@pytest.mark.parametrize(
+    ("path", "trouble", "local_copy"), [("docs", full, "no"), ("other", full, "no"), ("other", unplugged, "yes")]
+)
 def test_a_backup_that_has_not_reached_the_disk_outlives_the_first_computers_copy(ann, copy, path, trouble, local_copy):
     with at_the_laptop(ann), trouble(ann):
         done = ann("backup", copy, "--as", path, "--adopt", "--local-copy", local_copy, code=Exit.FEWER_COPIES)
@@ -81,27 +98,103 @@ def test_so_does_a_put(ann, copy, trouble):
     assert (ann.folder / "out").read_bytes() == (copy / "large").read_bytes()
 
 
-@pytest.mark.parametrize("local_copy", ["yes", "no"])
-def test_the_files_of_the_first_computer_are_stored_again_only_once(ann, copy, local_copy):
+def test_so_does_the_backup_of_a_renamed_folder(ann, copy):
+    with at_the_laptop(ann), full(ann):
+        ann("mv", "docs", "papers", code=Exit.FEWER_COPIES)
+        ann("backup", copy, "--as", "papers", "--adopt", code=Exit.FEWER_COPIES)
+    delete_everything_on_the_first_computer(ann)
     with at_the_laptop(ann):
-        ann("backup", copy, "--adopt", "--local-copy", local_copy)
-        again = ann("backup", copy, "--reread").documents[0]["backup"]
-        assert (again["stored"], len(ann("history", "docs/large").documents)) == (0, 1)
-        assert ann("status").last["health"] == "ok"
+        ann("restore", "papers", "-o", ann.folder / "out")
+    assert read(ann.folder / "out" / "papers") == read(copy)
 
 
-def test_an_adopted_folder_that_does_not_fit_gets_no_local_copy(ann, copy, monkeypatch):
+@pytest.mark.parametrize("trouble", [full, unplugged])
+def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann, copy, trouble, monkeypatch):
     async def little_room(*arguments):
-        return 8 * MB
+        return 4 * MB
 
     monkeypatch.setattr("capsa.stores.wrappers.quota.SpaceGuard.room_to_spare", little_room)
+    (copy / "text").write_text("Its old version could not even be listed without the disk.")
+    (letters := ann.folder / "letters").mkdir()
+    (letters / "one").write_text("Dear Ben")
     with at_the_laptop(ann):
-        ann("backup", copy, "--adopt")
-        assert ann("status").last["targets"][0]["only_there"] > 5 * MB
-
-
-def test_renaming_the_first_computers_files_copies_no_content_to_the_laptop(ann, copy):
-    with at_the_laptop(ann):
-        ann("mv", "docs", "papers", code=Exit.FEWER_COPIES)
+        with trouble(ann):
+            assert "that computer can delete them" in ann("backup", copy, "--adopt", code=1).stderr
+            ann("backup", letters, code=Exit.FEWER_COPIES)
         ann("target", "sync")
-        assert ann("status").last["targets"][0]["only_there"] > 5 * MB
+        with trouble(ann):
+            ann("backup", copy, code=Exit.FEWER_COPIES)
+
+
+def test_adopting_an_unchanged_folder_does_not_undo_the_first_computers_later_changes(ann, copy):
+    (ann.docs / "note").write_text("a later one")
+    (ann.docs / "large").unlink()
+    ann.backup()
+    with at_the_laptop(ann):
+        assert run(ann.home, "backup", str(copy), "--adopt").documents[0]["backup"]["stored"] == 0
+        ann("get", "-r", "docs", "-o", ann.folder / "out")
+    assert read(ann.folder / "out" / "docs") == read(ann.docs)
+
+
+# --- following the first computer
+
+without_nodes = pytest.mark.parametrize("copy", ["only computer", "replacement"], indirect=True)
+
+
+def replace_large_files(ann):
+    (ann.docs / "text").unlink()
+    (ann.docs / "large").write_bytes(random.Random(1).randbytes(3 * MB))
+    ann.backup("--keep-last", 1, "--meant")
+
+
+@without_nodes
+@pytest.mark.parametrize("knows_the_catalog", [False, True])
+def test_the_laptop_takes_no_deletion_for_a_loss_and_gets_the_later_backups(ann, copy, knows_the_catalog):
+    with at_the_laptop(ann):
+        ann("target", "add", second := ann.disk("second"))
+    replace_large_files(ann)
+    if knows_the_catalog:
+        with at_the_laptop(ann):
+            ann("target", "sync")
+    assert ann(*EMPTY, "--yes").last["bytes"] > 3 * MB
+    with at_the_laptop(ann):
+        ann("get", "docs/small 0", "-o", ann.folder / "small")
+        assert not ann("target", "sync", "--check").stderr
+    ann.make("later", MB)
+    ann.backup()
+    with at_the_laptop(ann):
+        assert not ann("target", "sync").stderr
+        assert ann("status").last["health"] == "ok"
+        ann("verify", "--deep")
+    ann.recover(second)
+    assert ann.restored() == read(ann.docs)
+
+
+@without_nodes
+@pytest.mark.parametrize("has_followed", [False, True])
+def test_the_laptop_can_replace_the_first_computer_after_that_has_freed_space(ann, copy, has_followed):
+    replace_large_files(ann)
+    ann(*EMPTY, "--yes")
+    if has_followed:
+        with at_the_laptop(ann):
+            assert not ann("target", "sync").stderr
+    ann.make("later", MB)
+    ann.backup()
+    first = ann("status").last["node"]
+    with at_the_laptop(ann):
+        ann("recover", "--replaces", first)
+        assert not ann("target", "sync").stderr
+        ann("verify", "--deep")
+    ann.check_recovery()
+
+
+@without_nodes
+def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(ann, copy):
+    (secret := ann.folder / "secret").write_text("twelve boxers hunt")
+    secret.chmod(0o600)
+    ann.make("later", MB)
+    ann.backup()
+    with at_the_laptop(ann):
+        ann("passphrase", "--new-passphrase-file", secret)
+        ann("target", "sync", "--passphrase-file", secret)
+        assert ann("status").last["health"] == "ok"
