@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from capsa.api.backup.mass_changes import look_for_changes, read_watch
-from capsa.api.copies.reconciliation import renew_for_targets
+from capsa.api.copies.reconciliation import renew_claims, renew_for_targets
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.late import refresh_late_backups
@@ -90,7 +90,10 @@ async def sync_targets(
     if done and connection.opened is not None:
         await refresh_late_backups(connection)  # an update takes in the catalogs of replaced computers
         is_renewed = await _claim_inherited(connection, done)
-        if await _join_fork(connection) or is_renewed:
+        if is_joined := await _join_fork(connection):
+            with suppress(CapsaError):  # the next backup tries again
+                await renew_claims(connection)  # snapshots of one branch may share claims that the other has released
+        if is_joined or is_renewed:
             return [one.after(done) for one in await update_targets(connection, names, progress=progress)]
     return done
 

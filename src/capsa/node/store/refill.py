@@ -81,7 +81,9 @@ class Refiller(Component):
 
     async def is_pending(self) -> bool:
         """Whether members may have claims of this home that it has not fetched yet."""
-        if await self._on_disk(self._state.value, REFILLING) or await self._new_foreign_heads():
+        if await self._on_disk(self._state.value, REFILLING):
+            return True
+        if self._members.others() and await self._new_foreign_heads():  # without members, these came from a target
             return True
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         return self._config.serving and any(map(left_out.count, self._there() - self._asked))

@@ -13,7 +13,8 @@ from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.update import TargetUpdater
 from tests.faces.cli.commands.test_recover_damaged import make_unreadable
 from tests.faces.cli.commands.test_target import objects_of
-from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann
+from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
+from tests.faces.cli.inprocess import run
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -189,3 +190,28 @@ def test_dropping_removed_files_does_not_examine_the_bin(ann, monkeypatch):
     ann.fill_disk()
     monkeypatch.delattr(TargetCollector, "examine_bin")
     assert "usb is full" in ann("target", "sync", "--drop-removed", code=1).stderr
+
+
+@pytest.mark.parametrize("is_plugged_in", [True, False])
+def test_the_first_snapshot_on_an_old_image_keeps_what_the_later_catalog_has_released(ann, is_plugged_in):
+    ann.make("large", 2 * MB)
+    ann.backup("--to", ann.usb)
+    image = shutil.copytree(ann.home, ann.folder / "image")
+    untouched = ann.docs.rename(ann.folder / "untouched")
+    shutil.copytree(untouched, ann.docs, ignore=shutil.ignore_patterns("large"))
+    ann.on(3, "backup", ann.docs, "--keep-last", 1, "--meant")
+    for earlier, later in ((image, ann.home), (untouched, ann.docs)):
+        shutil.rmtree(later)
+        earlier.rename(later)
+    plug_in = None if is_plugged_in else ann.unplug(ann.usb)
+    snapshot = ann.backup(code=0 if is_plugged_in else Exit.FEWER_COPIES).last["snapshot"]["id"]
+    if plug_in:
+        plug_in()
+        run(ann.home, "verify", "docs/note")  # this updates the disk as a node with locked keys does
+        ann("target", "sync")
+    for day in (4, 40, 80):
+        ann.on(day, "target", "sync")
+    ann("verify")
+    ann.recover(ann.usb)
+    ann("restore", "docs", "--at", snapshot, "-o", ann.folder / "out")
+    assert read(ann.folder / "out" / "docs") == read(ann.docs)
