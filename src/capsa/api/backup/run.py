@@ -185,7 +185,7 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
 async def _fail_if_borrowing(connection: HomeConnection, done: BackupSummary) -> None:
     """Fail a run whose snapshot another computer could damage, because no target could be updated."""
     is_on_no_target = done.targets and all(one.state != "current" for one in done.targets)
-    if is_on_no_target and done.snapshot is not None and await is_borrowing(connection, done.snapshot.id):
+    if is_on_no_target and await is_borrowing(connection, done.key):
         done.failed, done.failure = max(1, done.failed), done.failure or _BORROWING
         done.warnings += (_BORROWING,)
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from capsa.api.home.connection import HomeConnection
 from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.series import newest_first
 from capsa.core.control.targets import ListSoleClaims, SoleClaims, TargetLine
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
@@ -29,15 +30,16 @@ async def describe_sole_copies(connection: HomeConnection, target: TargetLine) -
     return f"Only {target.name} has some of your data."
 
 
-async def is_borrowing(connection: HomeConnection, snapshot: str) -> bool:
-    """Whether the snapshot with this id needs data that only the store of another computer on a target has."""
+async def is_borrowing(connection: HomeConnection, folder: str) -> bool:
+    """Whether this computer's last snapshot of a folder needs data that is only in another one's store on a target."""
     if not (claims := await _ask_sole_claims(connection, "")):
         return False
     needed, snapshot_bits = await NeededData.open(connection.link, await connection.contents()), 0
     async for need in needed.everything():
         if need.claim in claims:
             snapshot_bits |= need.snapshots
-    return any(one.id == snapshot for one in needed.select(snapshot_bits))
+    own = newest_first(one for one in needed.snapshots if (one.prefix, one.maker) == (folder, connection.home.node))
+    return bool(own) and own[0] in needed.select(snapshot_bits)
 
 
 async def _ask_sole_claims(connection: HomeConnection, target: str) -> set[bytes]:

@@ -98,13 +98,16 @@ class BorrowedBlocks(Component):
     # --- whose store has a block
 
     def _may_have_any(self) -> bool:
-        """Whether any block has been left on a target, and the owner has another computer that may still be in use."""
-        members, chain = self._members, self._members.chain.own
-        own = {self._config.node, chain.device, *chain.ended}
-        return self._places.exists and any(
-            head.device not in own and not members.is_revoked(self._config.owner, head.device)
-            for head, _ in members.own_newest()
-        )
+        """Whether any block has been left on a target, and the owner has a computer with stores of its own.
+
+        That includes a revoked computer, which may never learn of its revocation.
+        """
+        computers = (self._members.home_of(head.device) for head, _ in self._members.own_newest())
+        return self._places.exists and not self._own_computers().issuperset(computers)
+
+    def _own_computers(self) -> set[NodeId]:
+        """Return this computer and those that it replaces, whose stores on targets it takes over."""
+        return {self._config.node, *self._members.roster.predecessors(self._config.node)}
 
     async def _find_foreign(self, blocks: Collection[BlockId]) -> set[BlockId]:
         """Return the blocks that another computer claims, unless a target has them under a claim of this computer."""
@@ -119,7 +122,7 @@ class BorrowedBlocks(Component):
         return foreign - {block for block, claim in covering if own_claims.get(claim)}
 
     async def _is_for_own_store(self, digest: bytes) -> bool:
-        """Whether this computer has signed a claim part, or a computer whose stores on targets it has taken over."""
+        """Whether this computer has signed a claim part, or one that it replaces."""
         if digest not in self._signers and (part := await self._storage.readable_part(digest)):
             self._signers[digest] = part.home
-        return self._signers.get(digest) in {self._config.node, *self._members.roster.predecessors(self._config.node)}
+        return self._signers.get(digest) in self._own_computers()

@@ -10,6 +10,11 @@ from contextlib import contextmanager
 import pytest
 
 import capsa
+from capsa.api.backup.order import SCHEDULED, BackupOrder
+from capsa.api.backup.run import back_up
+from capsa.api.home.connection import connect_home
+from capsa.api.keystore.unlock import unlock_with
+from capsa.core.schedule import FolderRule
 from capsa.faces.cli.exits import Exit
 from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
 from tests.faces.cli.inprocess import run
@@ -124,6 +129,22 @@ def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann
         ann("target", "sync")
         with trouble(ann):
             ann("backup", copy, code=Exit.FEWER_COPIES)
+
+
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_neither_a_run_without_changes_nor_a_revocation_ends_that_failure(ann, copy):
+    async def run_as_scheduled():
+        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
+            return await back_up(connection, BackupOrder(FolderRule(str(copy), "docs"), SCHEDULED))
+
+    (copy / "text").write_text("Its old version could not even be listed without the disk.")
+    first = ann("status").last["node"]
+    with at_the_laptop(ann), unplugged(ann):
+        ann("backup", copy, "--adopt", code=1)
+        done = asyncio.run(run_as_scheduled())
+        assert done.snapshot is None and "that computer can delete them" in done.failure
+        run(ann.home, "revoke", first, "--yes")
+        assert "that computer can delete them" in ann("backup", copy, code=1).stderr
 
 
 def test_adopting_an_unchanged_folder_does_not_undo_the_first_computers_later_changes(ann, copy):
