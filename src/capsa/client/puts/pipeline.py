@@ -7,16 +7,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.client.catalog.versions import version_id
 from capsa.client.changes.backlog import Backlog
 from capsa.client.changes.detector import ChangeDetector, FileStatus, What
 from capsa.client.changes.plan import BatchPlan, PutRules
-from capsa.client.claim.journal import SeenFile
+from capsa.client.claim.journal import Origin, SeenFile
 from capsa.client.commit.changes import Change
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.commit.writer import Catalog
@@ -250,14 +252,14 @@ class PutPipeline:
         """
         for _ in range(_TRIES - 1):
             try:
-                return await self._commit_once(sent)
+                return await self._commit_once(jobs, sent)
             except ChangedError:
                 if not _are_repeatable(jobs):
                     raise
                 sent = await self._encode(jobs, is_repeat=True)
-        return await self._commit_once(sent)
+        return await self._commit_once(jobs, sent)
 
-    async def _commit_once(self, sent: _Sent) -> list[Stored]:
+    async def _commit_once(self, jobs: Sequence[Planned], sent: _Sent) -> list[Stored]:
         failed, drafts = (
             [one for one in sent if isinstance(one, Stored)],
             [one for one in sent if isinstance(one, Draft)],
@@ -269,6 +271,7 @@ class PutPipeline:
             return failed + [Stored(one.key, error=NoHolderError(one.key)) for one in drafts]
         try:
             await self._claim(drafts)
+            await self._note_first_origins(jobs, drafts)
             added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
             seen = [SeenFile(one.key, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
             await self._catalog.journal.remember(seen)
@@ -277,6 +280,17 @@ class PutPipeline:
             raise
         await self._give_up([draft for draft, (stored, _) in added if isinstance(stored.error, NoHolderError)])
         return failed + [_outcome(draft, stored) for draft, (stored, _) in added]
+
+    async def _note_first_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> None:
+        """Note where new files were found, before the catalog lists them.
+
+        A backup removes only files whose origin is known. If this process died after the commit, a file that is deleted
+        before the next backup would otherwise stay for ever.
+        """
+        places = {job.key: job.place for job, policy in jobs if policy.follows is None and not job.folder_metadata}
+        origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
+        with suppress(NoSpaceError):  # the commit may still fit
+            await self._catalog.journal.note_origins(origins)
 
     def _change_of(self, draft: Draft) -> Change:
         is_beside = draft.policy.beside == draft.entry.digest

@@ -12,7 +12,8 @@ from blake3 import blake3
 
 import capsa
 from capsa.api.runtime import SystemClock
-from capsa.errors import NoSpaceError
+from capsa.client.commit.writer import Catalog
+from capsa.errors import LostConnectionError, NoSpaceError
 from capsa.faces.cli.commands import bin as bin_command
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.keys import prompts
@@ -327,3 +328,19 @@ def test_after_verifying_the_status_calls_lost_what_a_full_disk_has_deleted(ann)
     ann.capacity = None
     ann("verify", code=Exit.INTEGRITY)
     assert ann("status").last["files"]["safety"] == "lost", ann("status").last["files"]
+
+
+def test_a_file_that_is_deleted_after_its_first_backup_was_killed_does_not_stay_for_ever(ann, monkeypatch):
+    add = Catalog.add
+
+    async def commit_and_die(*arguments):
+        await add(*arguments)
+        raise LostConnectionError("The process ends here.")
+
+    with monkeypatch.context() as patched:
+        patched.setattr(Catalog, "add", commit_and_die)
+        assert run(ann.home, "backup", str(ann.docs)).code
+    assert [one["key"] for one in ann("ls").documents] == ["docs/note", "docs/sub/film"]
+    (ann.docs / "note").unlink()
+    ann.backup("--to", ann.usb)
+    assert [one["key"] for one in ann("ls").documents] == ["docs/sub/film"]
