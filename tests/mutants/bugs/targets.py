@@ -52,9 +52,11 @@ TARGETS: Final[tuple[Mutant, ...]] = (
             "node/targets/site.py",
             """
         if data is None and block not in self._struck:
+            await self.report_losses([block], own_prefix)
 """,
             """
-        if data is None and block in self._struck:
+        if data is None and block not in self._struck:
+            self._has_new_listing = False
 """,
         ),
         needs=_a_restore_meets_damage,
