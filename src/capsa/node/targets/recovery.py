@@ -27,7 +27,6 @@ from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
 from capsa.stores.bucket.base import BucketError
-from capsa.stores.segments import SegmentStore
 from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import States, list_states
 from capsa.stores.targets.store import TargetStore
@@ -35,6 +34,10 @@ from capsa.stores.targets.store import TargetStore
 
 class StoreWithReleases(BlockStore, Protocol):
     """A store that can tell which of its claims were released."""
+
+    async def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]: ...
+
+    async def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]: ...
 
     async def released_in(self, part: bytes) -> list[ClaimId]: ...
 
@@ -165,7 +168,7 @@ class TargetRecovery(Component):
         if all(head.sequence <= self._members.floor(head.device) for head in heads):
             await self._take_releases(await self.find_releases(store, self._segments))
 
-    async def find_releases(self, source: SegmentStore, lacking: SegmentStore) -> list[bytes]:
+    async def find_releases(self, source: StoreWithReleases, lacking: StoreWithReleases) -> list[bytes]:
         """Return the signed releases in a `source` store that end claims which are still open in the `lacking` one."""
         owner, found, after = self._config.owner, dict[bytes, None](), b""
         while claims := await lacking.open_claims(owner, after, LIST_MAX):
