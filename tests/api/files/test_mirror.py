@@ -139,10 +139,10 @@ async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
 async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnection, photos: Path) -> None:
     sources = PutSources([str(photos)], None, Exclusions((), [str(photos)]), Borders())
     async with aclosing(PutRun(sources, NEW).put(ann.files(), ignore_progress)) as outcomes:  # type: ignore[type-var]
-        await anext(outcomes)  # stored, but where it was found is not noted
+        await anext(outcomes)  # the batch is committed, but not reported
     for name in ("1", "2"):
         (photos / name).unlink()
-    assert await put(ann, photos) == []
+    assert await put(ann, photos) == ["photos/1", "photos/2"]
     (photos / "3").unlink()
     (photos / "4").unlink()
 
