@@ -6,7 +6,7 @@ import apsw
 import pytest
 
 from capsa.core.catalog.heads import make_head
-from capsa.core.catalog.old_heads import TOLD_MAX, fitting, thin
+from capsa.core.catalog.old_heads import TOLD_MAX, find_forgotten, fitting, thin
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.features import bin_days_of, bin_feature
@@ -19,8 +19,9 @@ NOW = 20_000 * DAY
 ANN, BEN = (OwnerKeys.from_entropy(bytes([number]) * 32) for number in (1, 2))
 
 
-def head(sequence, keys=ANN, device=1):
+def head(sequence, keys=ANN, device=1, **changes):
     fields = {"lamport": 0, "previous": None, "root": None, "entries": 0, "complete": None, "seen": {}, "created": 1}
+    fields |= changes
     return make_head(keys, NetworkId(bytes(32)), device=NodeId(bytes([device]) * 32), sequence=sequence, **fields)
 
 
@@ -86,3 +87,20 @@ def test_the_rows_are_frozen():
 def test_the_days_of_a_bin_are_stated_as_a_feature(name, days):
     assert bin_days_of(["growth", name]) == days
     assert days is None or bin_feature(days) == name
+
+
+@pytest.mark.parametrize(
+    ("was_seen", "added", "changed", "ripe", "is_forgotten"),
+    [
+        (True, 1, 60, 0, True),
+        (True, 1, 40, 0, False),  # its present catalog is that of the time
+        (False, 1, 60, 0, False),  # a head of that time would still be kept
+        (False, 1, 60, 70, True),
+        (False, 55, 60, 70, False),
+    ],
+)
+def test_a_device_without_an_old_head_is_reported_unless_it_had_none(was_seen, added, changed, ripe, is_forgotten):
+    other = head(9, device=2, created=changed)
+    old = [head(1, seen={other.device: 3} if was_seen else {})]
+    found = find_forgotten(old, [head(2, created=60), other], {other.device: added}, before=50, ripe=ripe)
+    assert found == [other.device] * is_forgotten

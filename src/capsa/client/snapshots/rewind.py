@@ -26,9 +26,18 @@ from capsa.core.snapshots.moments import show_moment
 from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 
+class PastContents(Contents):
+    """The catalog of an earlier time."""
+
+    def __init__(self, link: HomeLink, heads: Sequence[Head]) -> None:
+        super().__init__(link, {})
+        self.heads = heads
+        """The last few heads of each device before that time, as far as they were kept."""
+
+
 async def read_past(
     link: HomeLink, owner: Owner, before: float, nodes: Sequence[NodeId] = ()
-) -> tuple[Contents, list[NodeId]]:
+) -> tuple[PastContents, list[NodeId]]:
     """Return the catalog as it was before a Unix time, and the devices whose newest part of it cannot be read.
 
     Only these `nodes` are believed, if any are given. Raises `NotFoundError` if no node that answers goes back so far.
@@ -44,8 +53,8 @@ async def read_past(
                 "catalogs."
             ),
         )
-    past, lacking = Contents(link, {}), list[NodeId]()
-    for heads in by_device(Head.parse(signed, owner.network) for signed in reply.heads):
+    past, lacking = PastContents(link, [Head.parse(signed, owner.network) for signed in reply.heads]), list[NodeId]()
+    for heads in by_device(past.heads):
         for head in heads:
             if await _fetch_pages(link, owner, head):
                 past.roots[head.device] = open_root(head, owner.keys)

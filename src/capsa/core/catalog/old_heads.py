@@ -6,11 +6,12 @@ Only the time of arrival counts, by the holder's clock. A head's number and time
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise, zip_longest
 from typing import Final
 
 from capsa.core.catalog.heads import Chain, Head
+from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 
 OLD_HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
@@ -44,6 +45,21 @@ def by_device(heads: Iterable[Head]) -> list[list[Head]]:
     for head in sorted(set(heads), key=lambda head: (head.sequence, head.digest), reverse=True):
         chains.setdefault(head.chain, []).append(head)
     return [chain[:TOLD_MAX] for chain in chains.values()]
+
+
+def find_forgotten(
+    old: Sequence[Head], current: Iterable[Head], added: Mapping[NodeId, int], *, before: float, ripe: float
+) -> list[NodeId]:
+    """Return the devices that have changed their catalog since a Unix time, and whose earlier one is not in `old`.
+
+    A device without an old head may have stored nothing until then. That is ruled out if another old head has seen one
+    of its heads. It is unknown if the device was `added` before that time, and the heads of that time are `ripe`.
+    """
+    known = {head.device for head in old}
+    expected = {seen.device for head in old for seen in head.seen}
+    if before <= ripe:
+        expected.update(device for device, time in added.items() if time < before)
+    return [head.device for head in current if head.created >= before and head.device in expected - known]
 
 
 def fitting(devices: Iterable[Sequence[bytes]]) -> tuple[bytes, ...]:

@@ -208,6 +208,11 @@ class Roster:
         name = self.new_name(first.signer, node) or first.body.name or self.given_name(OwnerId(first.signer))
         return name or f"computer-{format_id(node)[:_ID_SHOWN]}"
 
+    def devices_added(self, owner: OwnerId) -> dict[NodeId, int]:
+        """Return the Unix time at which an owner has added each of its devices, revoked ones too."""
+        certificates = (each for some in self.ledger.certificates.values() for each in some if each.signer == owner)
+        return {NodeId(each.body.device): each.body.created for each in certificates}
+
     def new_name(self, owner: bytes, node: NodeId) -> str:
         """Return the name to which an owner renamed a device; nothing if it never did."""
         renamings = in_order(self.ledger.renamings.get((owner, node), ()))
