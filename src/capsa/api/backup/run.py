@@ -21,24 +21,21 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import FailedFile
+from capsa.api.snapshots.borrowed import is_borrowing
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot, is_on_enough_targets
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from capsa.api.targets.listing import ask_coverage, ask_targets, warn_of_overdue_targets
-from capsa.api.targets.sole_copies import is_borrowing
 from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.advice import BORROWED_HINT, BORROWED_PLACE
 from capsa.errors import CapsaError
 from capsa.platform.machine.power import stay_awake
 from capsa.runtime import loop_time
 
-_BORROWING: Final = (
-    "This backup is not complete: its unchanged files are only in the backup of the computer that you recovered from, "
-    "and that computer can delete them. Plug in the target that you recovered from, make sure that it has space, and "
-    "back up again."
-)
+_BORROWING: Final = f"This backup is not complete: some of its data is {BORROWED_PLACE}. {BORROWED_HINT}"
 
 
 async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:

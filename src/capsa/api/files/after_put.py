@@ -18,6 +18,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, removal_result
+from capsa.api.snapshots.borrowed import require_separate_copy
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.commit.removal import Removed
@@ -86,7 +87,9 @@ async def finish_put(
                 failure = failure or error
                 continue
             await run.compare()
-            yield await run.make()
+            newest = await run.make()
+            await require_separate_copy(connection, key, newest.id)
+            yield newest
         elif (gone or not made) and status_of(path):  # a file; or a folder without a key, among all others
             with suppress(NotFoundError):
                 yield await make_snapshot(connection, key)

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.borrowed import require_separate_copy
 from capsa.api.snapshots.late import acknowledge_late_backups
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
@@ -41,7 +42,9 @@ async def make_snapshot(
     check_name(name)
     check_snapshot_name(name)
     async with snapshot_service(connection) as service:
-        return await check_snapshot(connection, Snapshot.of(await service.make(key, name)))
+        made = await service.make(key, name)
+        await require_separate_copy(connection, key, made.id)
+        return await check_snapshot(connection, Snapshot.of(made))
 
 
 async def unpin(connection: HomeConnection, key: str) -> None:
@@ -69,4 +72,5 @@ async def share_folder(connection: HomeConnection, key: str, when: str | None = 
             earlier = select_snapshots(when, showing, key, connection.clock.now())[-1]
         if earlier is None or (earlier.prefix, earlier.name) != (key, SHARED):
             earlier = await service.make(key, SHARED, earlier)
+        await require_separate_copy(connection, key, earlier.id)
     return format_cap(earlier.entry.cap)

@@ -6,12 +6,12 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
+from capsa.client.copies.targets import ask_sole_claims
 from capsa.client.needs.walk import NeededData
-from capsa.client.snapshots.series import newest_first
-from capsa.core.control.targets import ListSoleClaims, SoleClaims, TargetLine
+from capsa.core.control.targets import TargetLine
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError
 
 _NAMED_MAX: Final = 3
 
@@ -21,34 +21,13 @@ async def describe_sole_copies(connection: HomeConnection, target: TargetLine) -
 
     Files and snapshots are named only if the keys are unlocked and the catalog can be read.
     """
-    if not (claims := await _ask_sole_claims(connection, target.id)):
+    if not (claims := await ask_sole_claims(connection.link, target.id)):
         return ""
     if connection.opened is not None:
         with suppress(CapsaError):
             if named := await _name_needs(connection, claims):
                 return f"Only {target.name} has {named}."
     return f"Only {target.name} has some of your data."
-
-
-async def is_borrowing(connection: HomeConnection, folder: str) -> bool:
-    """Whether this computer's last snapshot of a folder needs data that is only in another one's store on a target."""
-    if not (claims := await _ask_sole_claims(connection, "")):
-        return False
-    needed, snapshot_bits = await NeededData.open(connection.link, await connection.contents()), 0
-    async for need in needed.everything():
-        if need.claim in claims:
-            snapshot_bits |= need.snapshots
-    own = newest_first(one for one in needed.snapshots if (one.prefix, one.maker) == (folder, connection.home.node))
-    return bool(own) and own[0] in needed.select(snapshot_bits)
-
-
-async def _ask_sole_claims(connection: HomeConnection, target: str) -> set[bytes]:
-    found, after = set[bytes](), b""
-    with suppress(UnknownKindError):  # a node of an earlier release still runs
-        while claims := (await connection.link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
-            found.update(claims)
-            after = claims[-1]
-    return found
 
 
 async def _name_needs(connection: HomeConnection, claims: set[bytes]) -> str:

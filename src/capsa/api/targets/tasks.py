@@ -18,6 +18,7 @@ from capsa.api.targets.inheritance import count_carried, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import advise_emptying, choose_collection, offer_releases
+from capsa.client.copies.targets import finish_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
     AddTarget,
@@ -339,10 +340,5 @@ async def run_task(
     progress: Progress = ignore_progress,
 ) -> TargetWork:
     """Have the node carry out a task, and wait for its end; a node that restarts begins it again."""
-    request, told = WorkOnTarget(connection.entropy.take(CLAIM_ID_SIZE), task, target, address), 0
-    while True:
-        work = await connection.link.ask(request, TargetWork)
-        progress(max(0, work.copied - told))
-        told = work.copied
-        if work.is_done:
-            return work
+    request = WorkOnTarget(connection.entropy.take(CLAIM_ID_SIZE), task, target, address)
+    return await finish_task(connection.link, request, progress)

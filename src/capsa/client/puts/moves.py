@@ -22,6 +22,7 @@ from capsa.client.commit.folders import folders_around, forget_folders
 from capsa.client.commit.holders import is_alone, require_target
 from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, Recorder
 from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.targets import ask_borrowing_claims, end_borrowing
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.files.blocks import BlockInfo, blocks_of
 from capsa.client.files.media import media_type_after
@@ -52,9 +53,11 @@ from capsa.core.files.tree import Metadata
 from capsa.core.ids import BlockId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.core.messages import LIST_MAX
+from capsa.core.text.advice import BORROWED_HINT, BORROWED_PLACE
 from capsa.errors import (
     CapsaError,
     ChangedError,
+    DiskError,
     IntegrityError,
     RefusedError,
     SurpriseError,
@@ -149,12 +152,13 @@ class Mover:
 
         Raises as `check` before anything is changed, and `SurpriseError` unless the target key holds what is
         `expected`. After a later error, or a crash, each file is under one of its two names. A route that `replaces`
-        its target needs `make_way`.
+        its target needs `make_way`. Raises `DiskError` at the end if the files depend on another computer's backup.
         """
         await self.check(route)
-        done, rest, begun = False, _ranges(route), 0
+        done, rest, begun, claims = False, _ranges(route), 0, set[bytes]()
         while found := await self._carry_next(route, rest, expected, make_way, begun=bool(begun)):
             steps, carried, known_by, whole = found
+            claims.update(one.claim.id for one in carried)
             if carried:  # once a part is visible, the rest must follow, even if the holders have gone
                 route, make_way = replace(route, needs_holder=False, replaces=False), None
             if not whole:
@@ -168,6 +172,7 @@ class Mover:
             rest, begun = [keys.after(steps[-1].source) for keys in rest], 0
         if not done:  # another command was first
             raise nothing_under(route.source)
+        await self._require_separate_copies(route, claims)
 
     async def duplicate(
         self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
@@ -355,6 +360,15 @@ class Mover:
         for one in carried:
             if one.claim.durable < 1:  # its new claim keeps nothing anywhere
                 raise _missing(route, one.old.key, lost=False)
+
+    async def _require_separate_copies(self, route: Route, claims: set[bytes]) -> None:
+        """Copy the data that recorded claims have borrowed from another computer's store on a target, or raise."""
+
+        async def is_borrowing() -> bool:
+            return not claims.isdisjoint(await ask_borrowing_claims(self._link))
+
+        if not await end_borrowing(self._link, self._entropy, is_borrowing):
+            raise DiskError(f"{route.source} was {route.done}, but its data is {BORROWED_PLACE}.", BORROWED_HINT)
 
     async def _lacks_chunks(self, route: Route, one: _Carried) -> bool:
         """Whether the home lacks blocks of a version that another device stored."""

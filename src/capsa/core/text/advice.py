@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+BORROWED_PLACE: Final = "only in another computer's backup on a shared target, and that computer can delete it"
+BORROWED_HINT: Final = "Plug in that target, make sure that it has space, and run 'capsa target sync'."
 UNPLUGGED_HINT: Final = "Plug in its disk, and try again."
 """The hint of a `NotFoundError` for a block that is not known to be lost, since a target could not be read."""
 _ON_THE_PAGE: Final = {

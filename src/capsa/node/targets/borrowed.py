@@ -5,8 +5,8 @@ the content is only *borrowed*: the computer that uses that store cannot see the
 does not need itself. A finished update copies all that this computer claims to its own store. Until then:
 
 - A put does not deduplicate against borrowed blocks.
-- A snapshot, a copy or a move has no content to store, and does claim borrowed blocks. If the update fails, these
-  blocks are fetched to this computer. A backup fails if its snapshot still depends on any.
+- A snapshot, a copy or a move has no content to store, and does claim borrowed blocks. Its command then updates the
+  targets. If an update fails, these blocks are fetched to this computer. The command fails if it still depends on any.
 """
 
 from __future__ import annotations

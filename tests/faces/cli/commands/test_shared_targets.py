@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import random
 import shutil
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -113,18 +114,53 @@ def test_so_does_the_backup_of_a_renamed_folder(ann, copy):
     assert read(ann.folder / "out" / "papers") == read(copy)
 
 
-@pytest.mark.parametrize("trouble", [full, unplugged])
-def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann, copy, trouble, monkeypatch):
-    async def little_room(*arguments):
+@pytest.fixture
+def little_room(copy, monkeypatch):
+    async def room_to_spare(*arguments):
         return 4 * MB
 
-    monkeypatch.setattr("capsa.stores.wrappers.quota.SpaceGuard.room_to_spare", little_room)
+    monkeypatch.setattr("capsa.stores.wrappers.quota.SpaceGuard.room_to_spare", room_to_spare)
+
+
+CLAIMING_AGAIN = [("cp", "docs", "papers"), ("mv", "docs", "papers"), ("snapshot", "docs")]
+
+
+@pytest.mark.parametrize("copy", ["only computer", "has run a node"], indirect=True)
+@pytest.mark.parametrize("trouble", [nullcontext, full])
+@pytest.mark.parametrize("command", CLAIMING_AGAIN, ids=lambda words: words[0])
+def test_so_do_a_copy_a_move_and_a_snapshot(ann, copy, command, trouble):
+    with at_the_laptop(ann), trouble(ann):
+        done = run(ann.home, *command)
+        assert done.code in (0, Exit.FEWER_COPIES), done.stderr
+        when = ["--at", done.documents[-1]["id"]] if command[0] == "snapshot" else []
+    delete_everything_on_the_first_computer(ann)
+    with at_the_laptop(ann):
+        ann("get", "-r", command[-1], *when, "-o", ann.folder / "out")
+    assert read(ann.folder / "out" / command[-1]) == read(copy)
+
+
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+@pytest.mark.parametrize("command", [*CLAIMING_AGAIN, ("share", "docs")], ids=lambda words: words[0])
+def test_they_fail_if_a_separate_copy_fits_nowhere(ann, copy, command, little_room):
+    with at_the_laptop(ann):
+        with full(ann):
+            refused = ann(*command, code=1)
+            assert "that computer can delete it" in f"{refused.stderr} {refused.documents}"
+        ann("target", "sync")
+    delete_everything_on_the_first_computer(ann)
+    with at_the_laptop(ann):
+        ann("target", "sync")
+        ann("verify", "--deep")
+
+
+@pytest.mark.parametrize("trouble", [full, unplugged])
+def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann, copy, trouble, little_room):
     (copy / "text").write_text("Its old version could not even be listed without the disk.")
     (letters := ann.folder / "letters").mkdir()
     (letters / "one").write_text("Dear Ben")
     with at_the_laptop(ann):
         with trouble(ann):
-            assert "that computer can delete them" in ann("backup", copy, "--adopt", code=1).stderr
+            assert "that computer can delete it" in ann("backup", copy, "--adopt", code=1).stderr
             ann("backup", letters, code=Exit.FEWER_COPIES)
         ann("target", "sync")
         with trouble(ann):
@@ -142,9 +178,9 @@ def test_neither_a_run_without_changes_nor_a_revocation_ends_that_failure(ann, c
     with at_the_laptop(ann), unplugged(ann):
         ann("backup", copy, "--adopt", code=1)
         done = asyncio.run(run_as_scheduled())
-        assert done.snapshot is None and "that computer can delete them" in done.failure
+        assert done.snapshot is None and "that computer can delete it" in done.failure
         run(ann.home, "revoke", first, "--yes")
-        assert "that computer can delete them" in ann("backup", copy, code=1).stderr
+        assert "that computer can delete it" in ann("backup", copy, code=1).stderr
 
 
 def test_adopting_an_unchanged_folder_does_not_undo_the_first_computers_later_changes(ann, copy):
@@ -219,3 +255,19 @@ def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(an
         ann("passphrase", "--new-passphrase-file", secret)
         ann("target", "sync", "--passphrase-file", secret)
         assert ann("status").last["health"] == "ok"
+
+
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_going_back_fails_once_the_first_computers_catalog_of_that_time_has_expired(ann, copy):
+    with at_the_laptop(ann):
+        ann("target", "add", ann.disk("second"))
+    ann.day = 3
+    ann("rm", "-r", "docs", "--from-snapshots")
+    ann("target", "sync")
+    with at_the_laptop(ann):
+        for day in (4, 6, 40, 80):
+            ann.on(day, "target", "sync")
+        when = f"{datetime.now().astimezone() + timedelta(days=1):%Y-%m-%d %H:%M}"
+        for folder in ([], ["docs"]):
+            failed = ann("bin", "restore", *folder, "--at", when, code=Exit.NOT_FOUND)
+            assert "computer Ann" in f"{failed.stderr} {failed.documents}"

@@ -1,0 +1,36 @@
+"""Keep snapshots from depending on another computer's store on a shared target (`capsa.node.targets.borrowed`)."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.copies.targets import ask_borrowing_claims, end_borrowing
+from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.series import newest_first
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.advice import BORROWED_HINT, BORROWED_PLACE
+from capsa.errors import DiskError
+
+
+async def is_borrowing(connection: HomeConnection, folder: str, snapshot: str | None = None) -> bool:
+    """Whether the `snapshot` with an id needs borrowed data; by default, this computer's last one of a folder."""
+    if not (claims := await ask_borrowing_claims(connection.link)):
+        return False
+    needed, snapshot_bits = await NeededData.open(connection.link, await connection.contents()), 0
+    async for need in needed.everything():
+        if need.claim in claims:
+            snapshot_bits |= need.snapshots
+    own = newest_first(one for one in needed.snapshots if (one.prefix, one.maker) == (folder, connection.home.node))
+    meant = snapshot or next((one.id for one in own), None)
+    return any(one.id == meant for one in needed.select(snapshot_bits))
+
+
+async def require_separate_copy(connection: HomeConnection, folder: str, snapshot: str) -> None:
+    """Copy the borrowed data of a new snapshot. Raises `DiskError` if that is impossible; the snapshot stays."""
+    if not await end_borrowing(
+        connection.link, connection.entropy, partial(is_borrowing, connection, folder, snapshot)
+    ):
+        raise DiskError(
+            f"The snapshot {snapshot[:ID_SHOWN]} is not complete: some of its data is {BORROWED_PLACE}.", BORROWED_HINT
+        )

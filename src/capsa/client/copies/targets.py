@@ -1,0 +1,50 @@
+"""Have the home's node work on targets, and ask it which claims depend on one."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+from capsa.client.link import HomeLink
+from capsa.core.control.targets import ListSoleClaims, ListTargets, SoleClaims, Targets, TargetWork, Task, WorkOnTarget
+from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.errors import CapsaError, UnknownKindError
+from capsa.runtime import Entropy
+
+
+async def finish_task(link: HomeLink, request: WorkOnTarget, progress: Callable[[int], None]) -> TargetWork:
+    """Have the node carry out a task, and wait for its end; a node that restarts begins it again."""
+    told = 0
+    while True:
+        work = await link.ask(request, TargetWork)
+        progress(max(0, work.copied - told))
+        told = work.copied
+        if work.is_done:
+            return work
+
+
+async def ask_sole_claims(link: HomeLink, target: str) -> set[bytes]:
+    """Return the claims that would be lost without a target."""
+    found, after = set[bytes](), b""
+    with suppress(UnknownKindError):  # a node of an earlier release still runs
+        while claims := (await link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
+            found.update(claims)
+            after = claims[-1]
+    return found
+
+
+async def ask_borrowing_claims(link: HomeLink) -> set[bytes]:
+    """Return this computer's claims that would be lost if another computer deleted its data from a shared target."""
+    return await ask_sole_claims(link, "")
+
+
+async def end_borrowing(link: HomeLink, entropy: Entropy, is_borrowing: Callable[[], Awaitable[bool]]) -> bool:
+    """Update one target after another for as long as something `is_borrowing`; return whether it no longer is."""
+    if not await is_borrowing():
+        return True
+    for line in (await link.ask(ListTargets(), Targets)).lines:
+        with suppress(CapsaError):  # an update that fails fetches the borrowed blocks to this computer, if they fit
+            await finish_task(link, WorkOnTarget(entropy.take(CLAIM_ID_SIZE), Task.UPDATE, line.id), lambda size: None)
+        if not await is_borrowing():
+            return True
+    return False
