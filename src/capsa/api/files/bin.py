@@ -13,6 +13,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from capsa.api.catalog.lookup import find_keys
+from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
@@ -29,12 +30,11 @@ from capsa.client.catalog.versions import pick_removed, version_id
 from capsa.client.scan.jobs import Progress, Stored, ignore_progress
 from capsa.client.snapshots.added_files import ConfirmRemoval, find_added, remove_added
 from capsa.client.snapshots.revival import Revival
-from capsa.client.snapshots.rewind import PastContents, read_past, rewind
+from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.access import is_reserved
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.old_heads import find_forgotten
-from capsa.core.control.claims import BinShares, DescribeBin, Whereabouts, WhereaboutsReply
+from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.names import Spellings, check_key, check_new_key, overlap
 from capsa.core.files.restore_paths import Selection
@@ -219,23 +219,28 @@ async def restore_at(
         what = "No computer that answers has its catalog from that time. An earlier catalog is used if possible."
         error = UnreachableError(what, "Try again when more computers are on, or give another time.")
         yield FailedFile(f"computer {format_id(device)[:8]}", error)
-    forgotten = await _report_forgotten(connection, past, before)
-    for failure in forgotten:
+    expired = await find_expired(connection, past, before)
+    for failure in expired.failures:
         yield failure
     key, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
     if key and await anext(past.scan_folder(key), None) is None:
-        if forgotten:  # it may well have been stored
+        if expired.failures:  # it may well have been stored
             return
-        raise NotFoundError(f"{key} was not stored at that time.", "Give another time, or leave out the name.")
+        raise expired.doubt or NotFoundError(
+            f"{key} was not stored at that time.", "Give another time, or leave out the name."
+        )
     if confirm_removal:
         await _check_may_remove_from(connection, key)
-    is_complete = not (lacking or forgotten)
+    is_complete, has_found_any = not (lacking or expired.failures), False
     async with snapshot_service(connection) as service:  # also lets one such command run at a time
         async for stored in rewind(files, past, key, progress):
-            is_complete = is_complete and stored.error is None
+            is_complete, has_found_any = is_complete and stored.error is None, True
             yield result_of(stored)
         async for one in Revival(files, service, progress).run(past, key):
+            has_found_any = True
             yield result_of(one) if isinstance(one, Stored) else Snapshot.of(one)
+    if expired.doubt and is_complete and not (has_found_any or confirm_removal):
+        raise expired.doubt
     if on_added:
         count = 0
         async for _ in find_added(await connection.contents(), past, key):
@@ -249,18 +254,6 @@ async def restore_at(
             )
         async for removed in remove_added(files, past, before, key, confirm_removal):
             yield removal_result(removed)
-
-
-async def _report_forgotten(connection: HomeConnection, past: PastContents, before: float) -> list[FailedFile]:
-    """Return a failure for each of the owner's computers whose part of a `past` catalog is no longer kept."""
-    roster, current = await connection.roster(), (await connection.contents()).newest.values()
-    ripe = connection.clock.now() - (await connection.link.ask(Whereabouts(()), WhereaboutsReply)).bin_seconds
-    devices = find_forgotten(past.heads, current, roster.devices_added(connection.home.owner), before=before, ripe=ripe)
-    error = NotFoundError(
-        "No computer that answers knows what it had stored at that time.",
-        "Give a later time, or try again when more computers are on.",
-    )
-    return [FailedFile(f"computer {roster.device_name(one) or format_id(one)[:8]}", error) for one in devices]
 
 
 async def without_asking(keys: Sequence[str]) -> None:

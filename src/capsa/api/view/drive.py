@@ -201,6 +201,7 @@ class DriveView:
             return Edit(renews=renews, unlisted=True)
 
         await view.submit(Change(item.key, decide, arrival, needs_holder=True))
+        await view.sight.files.mover.require_separate_copies(f"{item.key} was changed", {arrival.claim.id})
 
     async def _add_folder(
         self, key: str, mtime_ns: int | None, properties: Mapping[str, str], *, replaces: bool = False

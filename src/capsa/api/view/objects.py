@@ -213,7 +213,9 @@ class ObjectView:
         labels = await self._labelled(name, labels, private=labels_of(source).may_be_private)
         source = with_labels(replace(source, copies=max(source.copies, to.copies)), labels)
         arrival = await mover.duplicate(source, to.key, self.room.unique_time(self.now), to.retain_until)
-        return await self.record(name, arrival, condition)
+        copied = await self.record(name, arrival, condition)
+        await mover.require_separate_copies(f"{name} was stored", {arrival.claim.id})
+        return copied
 
     async def record(self, name: str, arrival: Arrival, condition: Condition | None) -> VersionEntry:
         """Add a version that has arrived to the catalog."""
@@ -248,6 +250,7 @@ class ObjectView:
             return Edit(renews=version)
 
         await self.submit(Change(version.key, decide, arrival, needs_holder=True))
+        await mover.require_separate_copies(f"{version.key} is retained", {arrival.claim.id})
 
     async def submit(self, change: Change) -> Changed:
         """Record a change that was checked."""

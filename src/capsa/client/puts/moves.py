@@ -6,7 +6,7 @@ would release the blocks of the new key. A file is added and taken away by one h
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence, Set
 from typing import Final, TypeAlias
 
 from msgspec import Struct, field
@@ -22,6 +22,7 @@ from capsa.client.commit.folders import folders_around, forget_folders
 from capsa.client.commit.holders import is_alone, require_target
 from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, Recorder
 from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.replication import ask_replication
 from capsa.client.copies.targets import ask_borrowing_claims, end_borrowing
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.files.blocks import BlockInfo, blocks_of
@@ -46,11 +47,12 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
 from capsa.core.control.commands import Offer, Wanted
+from capsa.core.copies.grades import Grade
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.files.packer import Content, Packer
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, PackedRoot, Root, Shape, name_on_page
 from capsa.core.files.tree import Metadata
-from capsa.core.ids import BlockId
+from capsa.core.ids import BlockId, ClaimId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.advice import BORROWED_HINT, BORROWED_PLACE
@@ -155,10 +157,11 @@ class Mover:
         its target needs `make_way`. Raises `DiskError` at the end if the files depend on another computer's backup.
         """
         await self.check(route)
-        done, rest, begun, claims = False, _ranges(route), 0, set[bytes]()
+        done, rest, begun, claims = False, _ranges(route), 0, set[ClaimId]()
         while found := await self._carry_next(route, rest, expected, make_way, begun=bool(begun)):
             steps, carried, known_by, whole = found
             claims.update(one.claim.id for one in carried)
+            claims.update(step.there.claim for step in steps if step.there)  # an earlier attempt may have failed
             if carried:  # once a part is visible, the rest must follow, even if the holders have gone
                 route, make_way = replace(route, needs_holder=False, replaces=False), None
             if not whole:
@@ -172,14 +175,15 @@ class Mover:
             rest, begun = [keys.after(steps[-1].source) for keys in rest], 0
         if not done:  # another command was first
             raise nothing_under(route.source)
-        await self._require_separate_copies(route, claims)
+        await self.require_separate_copies(f"{route.source} was {route.done}", claims)
 
     async def duplicate(
         self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
     ) -> Arrival:
         """Claim the bytes of a version for a new one with another key, time or retention; the caller records it.
 
-        The claim also keeps these `formers`, the root pages that it had before it was moved.
+        The claim also keeps these `formers`, the root pages that it had before it was moved. Once it is
+        recorded, `require_separate_copies` must follow.
         """
         route, claim = Route(version.key, key, move=False), self._recorder.new_claim()
         await self._journal.note_open([claim])
@@ -361,14 +365,23 @@ class Mover:
             if one.claim.durable < 1:  # its new claim keeps nothing anywhere
                 raise _missing(route, one.old.key, lost=False)
 
-    async def _require_separate_copies(self, route: Route, claims: set[bytes]) -> None:
-        """Copy the data that recorded claims have borrowed from another computer's store on a target, or raise."""
+    async def require_separate_copies(self, done: str, claims: Set[ClaimId]) -> None:
+        """Copy the data that recorded claims have borrowed from another computer's store on a target, or raise.
+
+        `done` begins the sentence of an error, as in "a was copied".
+        """
 
         async def is_borrowing() -> bool:
             return not claims.isdisjoint(await ask_borrowing_claims(self._link))
 
+        if not await is_borrowing():
+            return
         if not await end_borrowing(self._link, self._entropy, is_borrowing):
-            raise DiskError(f"{route.source} was {route.done}, but its data is {BORROWED_PLACE}.", BORROWED_HINT)
+            raise DiskError(f"{done}, but its data is {BORROWED_PLACE}.", BORROWED_HINT)
+        if any(one.grade is Grade.LOST for one in (await ask_replication(self._link, sorted(claims))).values()):
+            raise IntegrityError(
+                f"{done}, but the target no longer has all its data.", "'capsa verify' names the files."
+            )
 
     async def _lacks_chunks(self, route: Route, one: _Carried) -> bool:
         """Whether the home lacks blocks of a version that another device stored."""

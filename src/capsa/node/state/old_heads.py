@@ -12,7 +12,7 @@ from typing import Final
 
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import CHARGE_MIN, OLD_HEADS_SIZE_MAX, TOLD_MAX, fitting, thin
-from capsa.core.ids import OwnerId
+from capsa.core.ids import NetworkId, OwnerId
 from capsa.node.state.database import Database
 
 _PREFIX: Final = "old head "
@@ -31,16 +31,28 @@ class OldHeads:
     def add(self, heads: Iterable[Head], now: float) -> None:
         """Note that these heads are the newest of their devices."""
         for head in heads:
-            owner = f"{_PREFIX}{head.owner.hex()} "
-            device = f"{owner}{head.device.hex()} "
-            if self._database.blobs(f"SELECT value {_UNDER} ORDER BY key DESC LIMIT 1", device) == [head.signed]:
-                continue
-            [(size,)] = self._database.rows(f"SELECT total(max(length(value), ?2)) {_UNDER}", owner, CHARGE_MIN)
-            if float(str(size)) + len(head.signed) <= OLD_HEADS_SIZE_MAX:
-                last, previous = _keys(device, max(1, int(now)))
-                if replaced := self._database.value(last):
-                    self._database.set_value(previous, replaced)
-                self._database.set_value(last, head.signed)
+            if self._database.blobs(f"SELECT value {_UNDER} ORDER BY key DESC LIMIT 1", _device(head)) != [head.signed]:
+                self._keep(head, now)
+
+    def add_past(self, head: Head, time: int, network: NetworkId) -> None:
+        """Note that a head existed at a Unix time, unless one that is as high had arrived by then.
+
+        So the stores of several computers and targets add up to the same past, in whichever order they are read.
+        """
+        device = _device(head)
+        sql = f"SELECT value {_UNDER} AND key <= ?2 ORDER BY key DESC LIMIT 1"
+        known = self._database.blobs(sql, device, _keys(device, max(1, time))[0])
+        if all(signed != head.signed and Head.parse(signed, network).sequence < head.sequence for signed in known):
+            self._keep(head, time)
+
+    def _keep(self, head: Head, arrived: float) -> None:
+        owner = f"{_PREFIX}{head.owner.hex()} "
+        [(size,)] = self._database.rows(f"SELECT total(max(length(value), ?2)) {_UNDER}", owner, CHARGE_MIN)
+        if float(str(size)) + len(head.signed) <= OLD_HEADS_SIZE_MAX:
+            last, previous = _keys(_device(head), max(1, int(arrived)))
+            if replaced := self._database.value(last):
+                self._database.set_value(previous, replaced)
+            self._database.set_value(last, head.signed)
 
     def before(self, owner: OwnerId, time: int) -> tuple[tuple[bytes, ...], int]:
         """Return the last heads of an owner's devices that came before a Unix time, and when the first one came."""
@@ -74,6 +86,11 @@ class OldHeads:
             if _PREVIOUS not in key:
                 devices[key[:-_DIGITS]].append(int(key[-_DIGITS:]))
         return devices
+
+
+def _device(head: Head) -> str:
+    """Return how the keys of a device's heads begin."""
+    return f"{_PREFIX}{head.owner.hex()} {head.device.hex()} "
 
 
 def _keys(device: str, arrived: int) -> tuple[str, str]:

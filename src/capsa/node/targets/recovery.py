@@ -201,12 +201,19 @@ class TargetRecovery(Component):
         await self._secrets.keep(state.secrets)
 
     async def _take_old_heads(self, states: States) -> None:
-        """Note when each head was on the target, for `bin restore --at`. A computer with its own record needs none."""
-        old_heads = self._state.old_heads
+        """Note when each head was on the target, for `bin restore --at`."""
+        network = self._config.network
+
+        def add(times: Mapping[Head, int]) -> None:
+            for head, time in times.items():
+                self._state.old_heads.add_past(head, time, network)
+
         async for name, state in states.oldest_first():
-            heads = [Head.parse(signed, self._config.network) for signed in state.heads]
-            heads = [head for head in heads if head.sequence > self._members.floor(head.device)]
-            await self._on_disk(self._state.database.write, partial(old_heads.add, heads, name.time))
+            heads = [Head.parse(signed, network) for signed in state.heads]
+            # A computer whose clock is behind must not move a head that is known already into the past.
+            known = [head for head in heads if head.sequence <= self._members.floor(head.device)]
+            times = {head: max(name.time, head.created) if head in known else name.time for head in heads}
+            await self._on_disk(self._state.database.write, partial(add, times))
 
     async def take_claims(
         self,

@@ -17,6 +17,7 @@ from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.core.schedule import FolderRule
 from capsa.faces.cli.exits import Exit
+from capsa.node.targets import recovery
 from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
 from tests.faces.cli.inprocess import run
 
@@ -153,6 +154,21 @@ def test_they_fail_if_a_separate_copy_fits_nowhere(ann, copy, command, little_ro
         ann("verify", "--deep")
 
 
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_a_repeated_copy_fails_again(ann, copy, little_room):
+    with at_the_laptop(ann), full(ann):
+        for _ in range(2):
+            ann("cp", "docs/large", "mine", code=1)
+
+
+@pytest.mark.parametrize("copy", ["only computer", "has run a node"], indirect=True)
+@pytest.mark.parametrize("command", [("cp", "docs/large", "mine"), ("snapshot", "docs")], ids=lambda words: words[0])
+def test_they_fail_if_the_first_computer_has_deleted_the_data_already(ann, copy, command):
+    delete_everything_on_the_first_computer(ann)
+    with at_the_laptop(ann):
+        assert "capsa verify" in ann(*command, code=Exit.FAILED if command[0] == "cp" else Exit.INTEGRITY).stderr
+
+
 @pytest.mark.parametrize("trouble", [full, unplugged])
 def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann, copy, trouble, little_room):
     (copy / "text").write_text("Its old version could not even be listed without the disk.")
@@ -257,6 +273,21 @@ def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(an
         assert ann("status").last["health"] == "ok"
 
 
+# --- going back in time
+
+
+def day_number(number):
+    return f"{datetime.now().astimezone() + timedelta(days=number):%Y-%m-%d %H:%M}"
+
+
+def set_up_laptop(ann):
+    with at_the_laptop(ann):
+        ann.recover(ann.usb, "--replaces", "", "--name", "Laptop")
+    (work := ann.folder / "work").mkdir()
+    (work / "thesis").write_text("Chapter 1")
+    return work
+
+
 @pytest.mark.parametrize("copy", ["only computer"], indirect=True)
 def test_going_back_fails_once_the_first_computers_catalog_of_that_time_has_expired(ann, copy):
     with at_the_laptop(ann):
@@ -267,7 +298,87 @@ def test_going_back_fails_once_the_first_computers_catalog_of_that_time_has_expi
     with at_the_laptop(ann):
         for day in (4, 6, 40, 80):
             ann.on(day, "target", "sync")
-        when = f"{datetime.now().astimezone() + timedelta(days=1):%Y-%m-%d %H:%M}"
         for folder in ([], ["docs"]):
-            failed = ann("bin", "restore", *folder, "--at", when, code=Exit.NOT_FOUND)
+            failed = ann("bin", "restore", *folder, "--at", day_number(1), code=Exit.NOT_FOUND)
             assert "computer Ann" in f"{failed.stderr} {failed.documents}"
+
+
+@pytest.mark.parametrize("is_reversed", [False, True])
+def test_the_past_is_the_same_whichever_store_a_recovery_reads_first(ann, is_reversed, monkeypatch):
+    async def list_in_order(*arguments, **options):
+        listing = await list_states(*arguments, **options)
+        stores = sorted(listing.authentic.items(), key=lambda one: one[1].newest.name.time, reverse=is_reversed)
+        listing.authentic.clear()
+        listing.authentic.update(stores)
+        return listing
+
+    ann.backup("--to", ann.usb)
+    work = set_up_laptop(ann)
+    with at_the_laptop(ann):
+        ann.on(1, "backup", work)
+    ann.make("late", 100)
+    ann.on(2, "backup", ann.docs)
+    ann.on(4, "rm", "-r", "docs", "--from-snapshots")
+    ann("target", "sync")
+    with at_the_laptop(ann):
+        ann.on(5, "backup", work)
+    list_states = recovery.list_states
+    monkeypatch.setattr(recovery, "list_states", list_in_order)
+    ann.recover(ann.usb, "--replaces", "Ann")
+    ann("bin", "restore", "--at", day_number(3), code=Exit.FEWER_COPIES)
+    assert ann.restored() == read(ann.docs)
+
+
+def test_going_back_fails_if_a_catalog_has_expired_between_two_updates_of_the_laptop(ann):
+    ann.backup("--to", ann.usb)
+    work = set_up_laptop(ann)
+    with at_the_laptop(ann):
+        ann("target", "sync")
+    ann.on(2, "backup", work)
+    ann.on(5, "rm", "-r", "work", "--from-snapshots")
+    for day in (5, 6, 8, 40, 45, 50):
+        ann.make(f"day {day}", 9)
+        ann.on(day, "backup", ann.docs)
+    with at_the_laptop(ann):
+        ann("target", "sync")
+        for folder in ([], ["work"]):
+            assert "expired" in ann("bin", "restore", *folder, "--at", day_number(3), code=Exit.NOT_FOUND).stderr
+
+
+def test_going_back_fails_beyond_the_short_period_of_a_target(ann):
+    ann("target", "add", ann.usb, "--bin-days", 7)
+    ann.backup()
+    work = set_up_laptop(ann)
+    with at_the_laptop(ann):
+        ann.on(1, "backup", work)
+        ann.on(3, "rm", "-r", "work", "--from-snapshots")
+        for day in (3, 4, 6, 14, 16, 22):
+            ann.on(day, "target", "sync")
+    ann.recover(ann.usb, "--replaces", "Laptop")
+    ann("bin", "restore", "--at", day_number(2), code=Exit.NOT_FOUND)
+
+
+def test_a_computer_that_had_stored_nothing_is_no_failure_within_the_long_period_of_a_target(ann):
+    ann("target", "add", ann.usb, "--bin-days", 365)
+    ann.backup()
+    set_up_laptop(ann)
+    ann.on(10, "rm", "-r", "docs", "--from-snapshots")
+    ann("target", "sync")
+    with at_the_laptop(ann):
+        ann.on(45, "target", "sync")
+        ann("bin", "restore", "--at", day_number(5), code=Exit.FEWER_COPIES)
+        assert ann.restored() == read(ann.docs)
+
+
+def test_an_older_disk_adds_its_past_to_that_of_an_emptied_one(ann):
+    ann.make("large", 6 * MB)
+    ann.backup("--to", ann.usb)
+    ann("target", "add", older := ann.disk("older"))
+    before, plug_in, ann.day = read(ann.docs), ann.unplug(older), 2
+    delete_everything_on_the_first_computer(ann)
+    plug_in()
+    ann.recover(ann.usb, "--replaces", "Ann")
+    ann("recover", "--from", older, "--phrase-file", ann.words)
+    ann("bin", "restore", "--at", day_number(1), code=Exit.FEWER_COPIES)
+    ann("get", "-r", "docs", "-o", ann.folder / "out")
+    assert read(ann.folder / "out" / "docs") == before

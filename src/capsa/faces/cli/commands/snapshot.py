@@ -36,6 +36,9 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         made = await make_snapshot(context, options.prefix, options.name)
     screen.document(snapshot_as_json(made))
     screen.say(f"{count_of(made.files, 'file')}, {show_size(made.size)} in the snapshot {made.id[:ID_SHOWN]}")
+    if made.damaged:
+        screen.note("Some of its data is lost. 'capsa verify' names the files.")
+        return Exit.INTEGRITY
     if made.lacking:
         screen.note("Incomplete until all copies are made: the node does that, and 'capsa wait' waits for it.")
         return Exit.FEWER_COPIES
