@@ -378,7 +378,7 @@ def test_an_older_disk_adds_its_past_to_that_of_an_emptied_one(ann):
     delete_everything_on_the_first_computer(ann)
     plug_in()
     ann.recover(ann.usb, "--replaces", "Ann")
-    ann("recover", "--from", older, "--phrase-file", ann.words)
+    ann("recover", "--from", older, "--phrase-file", ann.folder / "words")
     ann("bin", "restore", "--at", day_number(1), code=Exit.FEWER_COPIES)
     ann("get", "-r", "docs", "-o", ann.folder / "out")
     assert read(ann.folder / "out" / "docs") == before
