@@ -38,6 +38,10 @@ PUBLIC = {
         UnreachableError UsageError from_os_error from_wire leading without_secrets
     """,
     "capsa.faces.fsspec.filesystem": "CapsaFileSystem",
+    "capsa.net": (
+        "CallbackListener Connection IncomingMessage Listener Peer PeerEvent Receiver ReceiverFactory RemotePeer "
+        "Stream StreamConnection TlsFiles Transport"
+    ),
     "capsa.net.base": "Connection Listener Receiver Server Transport",
     "capsa.net.identity": "SharedSecret",
     "capsa.net.pool": "Pool",

@@ -78,6 +78,26 @@ class TaskOwner:
                 self._tasks = None  # a group that is ending accepts no more tasks
 
 
+class Signal:
+    """Wakes all tasks that wait for a change. Unlike an event, it has no state that must be cleared."""
+
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+
+    def fire(self) -> None:
+        self._event.set()
+        self._event.clear()
+
+    async def wait(self) -> None:
+        """Wait for the next call of `fire`."""
+        await self._event.wait()
+
+    async def until(self, condition: Callable[[], bool]) -> None:
+        """Wait until a condition holds, and check it again after each change."""
+        while not condition():
+            await self._event.wait()
+
+
 def shielded(job: asyncio.Future[R]) -> asyncio.Future[R]:
     """Return a future with the outcome of `job`, which goes on if that future is cancelled.
 

@@ -267,12 +267,12 @@ class Network:
             "tcp": tcp(TcpTransport()),
             "ws": WebSocketTransport(),
             "http": HttpTransport(),
-            "unix": UnixTransport(),
         }
         node = Node(
             config,
             disk=disk(SystemDisk(self.root / name)),
             transports=transports,
+            control=UnixTransport(),
             clock=SystemClock(),
             entropy=SystemEntropy(),
             workers=workers,

@@ -32,6 +32,9 @@ from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
 from capsa.errors import CapsaError, HomeInUseError, UsageError
+from capsa.net.base import Transport
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import make_transports
 from capsa.node.app import Node, Ready
 from capsa.node.settings import REPAIR_PERCENT
 from capsa.runtime import Lane, Workers, flat_task_group
@@ -65,6 +68,7 @@ async def run_node(
     limit_download: int | str | None = None,
     lan: bool | None = None,
     map_port: bool | None = None,
+    transports: Sequence[Transport] = (),
     ready: Callable[[Sequence[str]], None] = lambda addresses: None,
 ) -> None:
     """Run the home's node until cancelled, or ended by `capsa stop`, as `capsa up` does.
@@ -75,12 +79,15 @@ async def run_node(
     returns is done; one that raises ends the node, and its error is raised here.
 
     `map_port` is remembered. The first True allows the present router to forward the port, and no later one.
+
+    `transports` are used beside the built-in and the installed ones.
     """
-    root = home_folder(home)
+    root, plugins = home_folder(home), tuple(transports)
+    schemes = make_transports(TlsFiles(), given=plugins)
     given = HomeSettings(
-        listen=None if listen is None else listen_addresses(listen, "listen"),
-        peers=None if peers is None else peer_addresses(peers, "peers"),
-        advertise=None if advertise is None else advertised_addresses(advertise, "advertise"),
+        listen=None if listen is None else listen_addresses(listen, "listen", schemes),
+        peers=None if peers is None else peer_addresses(peers, "peers", schemes),
+        advertise=None if advertise is None else advertised_addresses(advertise, "advertise", schemes),
         capacity=parse_size(capacity) if isinstance(capacity, str) else capacity,
         zone=None if zone is None else check_name(zone),
         owner_limit=parse_limit(owner_limit) if isinstance(owner_limit, str) else owner_limit,
@@ -94,7 +101,9 @@ async def run_node(
         await asyncio.to_thread(apply_option, Home.open(root).root, map_port)
     save_address(root, "")  # this node has no page
     beside = [_shown(face, root) for face in faces]
-    while await run_home(root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside):
+    while await run_home(
+        root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside, plugins=plugins
+    ):
         pass
 
 
@@ -135,6 +144,7 @@ async def run_home(
     beside: Sequence[Beside] = (),
     asked: Callable[[bool], None] = lambda again: None,
     until_exit: bool = False,
+    plugins: Sequence[Transport] = (),
 ) -> bool:
     """Run the home's node with `completed` settings until cancelled, or the owner's request; both end it in order.
 
@@ -151,7 +161,7 @@ async def run_home(
         with ExitStack() as held:
             await _lock(home, held, waiting, until_exit=until_exit)
             router = await workers.run(Lane.DISK, allowed_router, root) if settings.map_port else None
-            node = make_node(home, workers, settings, router=router, probe=system_probe())
+            node = make_node(home, workers, settings, router=router, probe=system_probe(), plugins=plugins)
             supervisor = Supervisor(home, settings, workers, SystemClock(), node.is_paused, node.are_backups_paused)
             beside = (*beside, supervisor.run, *_chores(root, settings, workers, supervisor))
             async with logged_life(node.look, partial(notifications.show_event, root, settings)) as life:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections import deque
 from collections.abc import Callable
@@ -13,7 +12,10 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Any, ParamSpec, TypeVar
 
+from capsa.platform.entropy import SystemEntropy
 from capsa.runtime import Lane
+
+__all__ = ["SystemClock", "SystemEntropy", "ThreadWorkers"]
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -24,13 +26,6 @@ class SystemClock:
 
     def now(self) -> float:
         return time.time()
-
-
-class SystemEntropy:
-    """The operating system's random source."""
-
-    def take(self, size: int) -> bytes:
-        return os.urandom(size)
 
 
 class ThreadWorkers:

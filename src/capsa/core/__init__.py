@@ -3,6 +3,7 @@
 - An owner's data: `files` turns bytes into blocks, `catalog` lists them, `claims` keep them; `snapshots`, `search`,
   `publications`, `thumbnails`, `schedule`, `backups` and `drill` build on these.
 - The network: `members` says who belongs, `gossip` spreads what they sign, `peers` judges which nodes are there.
+  `mesh` is for the peer-to-peer library, whose networks have no members.
 - Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps, `bucket`
   how that lies in an object store.
 - Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes;

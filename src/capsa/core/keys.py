@@ -97,6 +97,7 @@ class Label(StrEnum):
     SIGN_PRESENCE = "capsa/1 sign presence"
     SIGN_RUMOUR = "capsa/1 sign rumour"
     SIGN_PUBLICATION = "capsa/1 sign publication"
+    SIGN_PEER = "capsa/1 sign peer"
     # Hashes.
     HAVE_PROOF = "capsa/1 have proof"
     PLACEMENT = "capsa/1 placement"
@@ -110,6 +111,9 @@ class Label(StrEnum):
     NETWORK_STATE = "capsa/1 network state"
     # The key by which a device is dialled over QUIC (HKDF info, from the device's seed).
     QUIC = "capsa/1 quic"
+    # The id and the Noise key of a network of `capsa.net.Peer` (HKDF info, from the application's secret).
+    PEER_NETWORK = "capsa/1 peer network"
+    PEER_SECRET = "capsa/1 peer secret"
     # The Noise prologue, followed by the network id.
     PROLOGUE = "capsa/1"
 

@@ -1,5 +1,44 @@
-"""A peer-to-peer library: transports, authenticated sessions, typed requests, one session a pair of nodes.
+"""A peer-to-peer library: peer discovery by gossip, encrypted messages and streams, and pluggable transports.
 
-From the bottom: a transport (`base`) carries bytes, a `channel` whole messages, encrypted by `secure`; a `session`
-carries calls (`rpc`), and the `pool` keeps one with each peer.
+Applications use `Peer` (package `mesh`). A storage node uses the same layers below it. From the bottom: a transport
+(`base`) carries bytes, a `channel` whole messages, encrypted by `secure`; a `session` carries calls (`rpc`), and the
+`pool` keeps one with each peer.
 """
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from capsa.net.base import CallbackListener, Connection, Listener, Receiver, ReceiverFactory, Transport
+    from capsa.net.mesh.inbox import IncomingMessage
+    from capsa.net.mesh.membership import RemotePeer
+    from capsa.net.mesh.peer import Peer, PeerEvent
+    from capsa.net.mesh.streams import Stream
+    from capsa.net.tls import TlsFiles
+    from capsa.net.transports.stream import StreamConnection
+
+__all__ = [
+    "CallbackListener",
+    "Connection",
+    "IncomingMessage",
+    "Listener",
+    "Peer",
+    "PeerEvent",
+    "Receiver",
+    "ReceiverFactory",
+    "RemotePeer",
+    "Stream",
+    "StreamConnection",
+    "TlsFiles",
+    "Transport",
+]
+
+
+def __getattr__(name: str) -> object:
+    # Imported when asked for, since the command line and storage nodes do not use `Peer`.
+    for module in ("base", "transports.stream", "mesh.peer") if name in __all__ else ():
+        if found := getattr(import_module(f"{__name__}.{module}"), name, None):
+            return found
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

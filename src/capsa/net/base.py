@@ -13,7 +13,12 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 from typing import Protocol
 
+from capsa.errors import UsageError
 from capsa.runtime import TaskOwner
+
+
+class NoTransportError(UsageError):
+    """The plug-in for the scheme of an address is not installed, or is broken."""
 
 
 class Receiver(Protocol):
@@ -160,6 +165,9 @@ class Server(TaskOwner):
             async with AsyncExitStack() as closing:  # all of them, even if it is cancelled again
                 for listener in reversed(self._listeners):
                     closing.push_async_callback(listener.close)
+
+    async def wait_until_running(self) -> None:
+        await self._running.wait()
 
     async def _listen(self, transport: Transport, address: str, accept: ReceiverFactory) -> Listener:
         """Listen at an address, once `run` runs, until that ends or the listener is closed."""

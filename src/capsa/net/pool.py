@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from types import MappingProxyType
 from typing import Final, TypeAlias
+from weakref import WeakValueDictionary
 
 from capsa.core.ids import NodeId
 from capsa.core.members.features import LARGE_RECORDS
@@ -26,11 +26,10 @@ from capsa.errors import (
     ProtocolError,
     RefusedError,
     UnreachableError,
-    UsageError,
 )
 from capsa.net.accept_limiter import AcceptLimiter
 from capsa.net.addresses import AddressMemory, OtherNodeError, OwnAddressError
-from capsa.net.base import Listener, Server, Transport
+from capsa.net.base import Listener, NoTransportError, Server, Transport
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.dialler import fail, order_addresses, race, resolve
 from capsa.net.identity import Authenticator, Role
@@ -116,7 +115,7 @@ class Pool(Server):
         self._worked = worked or AddressMemory()
         # Each side keeps the session that it greeted last. Two hellos to one peer must therefore not overlap: their
         # answers could arrive in another order, and each side would retire the session that the other one keeps.
-        self._greeting: defaultdict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._greeting_locks: WeakValueDictionary[NodeId, asyncio.Lock] = WeakValueDictionary()
         self._accept_limiter = AcceptLimiter()
         self._joiners = AcceptLimiter()
         self._secrets = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
@@ -163,7 +162,7 @@ class Pool(Server):
             turn = turn or asyncio.Lock()
             await turn.acquire()
             try:
-                async with self._greeting[session.peer.node]:
+                async with self._greeting(session.peer.node):
                     return await self._say_hello(session, address)
             except BaseException:
                 turn.release()
@@ -174,12 +173,15 @@ class Pool(Server):
 
         A node that is not admitted yet gets a session, too, in which it may ask for that.
         """
-        async with self._proven(address, None, joiners=True) as session, self._greeting[session.peer.node]:
+        async with self._proven(address, None, joiners=True) as session, self._greeting(session.peer.node):
             current = self._sessions.get(session.peer.node)
             if current is None or cost_of(current.remote) >= cost_of(address):
                 return await self._say_hello(session, address)
             session.abort()
             return current
+
+    def _greeting(self, node: NodeId) -> asyncio.Lock:
+        return self._greeting_locks.setdefault(node, asyncio.Lock())
 
     async def _say_hello(self, session: Session, address: str, *, last: bool = False) -> Session:
         self._spawn(session)
@@ -283,7 +285,10 @@ class Pool(Server):
         scheme = address.partition(":")[0]
         if scheme not in self._transports:
             known = ", ".join(self._transports)
-            raise UsageError(f"{address!r} is not an address that this node can use.", f"It can use {known}.")
+            raise NoTransportError(
+                f"{address!r} is not an address that this node can use.",
+                f"It can use {known}. Other schemes need a plug-in.",
+            )
         return self._transports[scheme]
 
     # --- accepting -------------------------------------------------------------------------------

@@ -196,7 +196,7 @@ class Session:
         message: Message,
         payload: Sequence[Buffer] = (),
         *,
-        timeout: float,
+        timeout: float | None,
         while_moving: bool = False,
         answer_size: int = 0,
     ) -> Reply:
@@ -213,6 +213,8 @@ class Session:
         """
         size = sum(memoryview(part).nbytes for part in payload)
         assert size <= PAYLOAD_SIZE_MAX, size
+        if timeout is None:
+            return await self._call(message, payload, size, answer_size)
         try:
             async with asyncio.timeout(timeout) as deadline:
                 if not while_moving:

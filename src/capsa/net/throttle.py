@@ -7,7 +7,7 @@ one account, busy connections take turns, and one that was idle does not wait.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Transport
@@ -186,6 +186,23 @@ class LimitedTransport:
         return connection
 
 
+class _LimitedTransports(Mapping[str, Transport]):
+    """A view of a table of transports. A copy would make the table search for all plug-ins."""
+
+    def __init__(self, inner: Mapping[str, Transport], upload: RateLimit, download: RateLimit | None) -> None:
+        self._inner = inner
+        self._limits = (upload, download)
+
+    def __getitem__(self, scheme: str) -> Transport:
+        return LimitedTransport(self._inner[scheme], *self._limits)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._inner)
+
+    def __len__(self) -> int:
+        return len(self._inner)
+
+
 def limit_transports(
     transports: Mapping[str, Transport], *, upload: int | RateLimit, download: int
 ) -> Mapping[str, Transport]:
@@ -193,4 +210,4 @@ def limit_transports(
     if not upload and not download:
         return transports
     limits = (upload if isinstance(upload, RateLimit) else RateLimit(upload), RateLimit(download) if download else None)
-    return {scheme: LimitedTransport(one, *limits) for scheme, one in transports.items()}
+    return _LimitedTransports(transports, *limits)

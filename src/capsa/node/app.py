@@ -61,6 +61,7 @@ class Node:
         clock: Clock,
         entropy: Entropy,
         workers: Workers,
+        control: Transport | None = None,
         discovery: Discovery | None = None,
         router: RouterLink | None = None,
         upload: RateLimit | None = None,
@@ -71,9 +72,11 @@ class Node:
         """`upload` is the limit that the `transports` keep to, for the owner to change. A `bucket` has the store.
 
         Targets are reached through `places`; without these, the node has none. Without a `probe`, it never pauses by
-        itself.
+        itself. Commands connect by `control`, or else by one of the `transports`. A local socket must not be among
+        those, because other nodes name the addresses that are dialled with them.
         """
         self._config = config
+        self._control_transport = control
         self.open_storage = partial(
             Storage.open, config, disk=disk, clock=clock, entropy=entropy, workers=workers, bucket=bucket
         )
@@ -150,7 +153,7 @@ class Node:
             group.create_task(commands.run())
             await peers.listeners.listen()
             if config.control is not None:
-                transport = self._transports[urlsplit(config.control).scheme]
+                transport = self._control_transport or self._transports[urlsplit(config.control).scheme]
                 await commands.listen(transport, config.control)
             group.create_task(peers.run())
             group.create_task(replication.run())
@@ -188,9 +191,8 @@ class Node:
             await self._commands.wait_unused()
 
     def _between_nodes(self) -> Mapping[str, Transport]:
-        """Return the transports to other machines: an address that a peer names must not be a local socket."""
-        local = urlsplit(self._config.control or "").scheme
-        return {scheme: one for scheme, one in self._transports.items() if scheme != local} or self._transports
+        """Return the transports to other nodes, for a subclass to wrap."""
+        return self._transports
 
     def _make_session(self, channel: Callable[[ChannelOwner], Channel], codec: Codec, handler: Handler) -> Session:
         """Make a session with another node. The simulated world overrides this to watch, or to lie."""

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from collections import ChainMap
 from collections.abc import Callable, Mapping
+from typing import cast
 
 from capsa.core.ids import NodeId
 from capsa.core.members.features import ABILITIES, METERED, RELAY
@@ -71,7 +73,7 @@ class PeerStack:
         self.relays = relays = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
         self._addresses = AddressKeeper(context)
         self.pool = pool = Pool(
-            {**transports, relays.transport.scheme: relays.transport},
+            ChainMap({relays.transport.scheme: relays.transport}, cast("dict[str, Transport]", transports)),
             Identity(context, members, secrets),
             self._handle,
             entropy=entropy,

@@ -11,8 +11,11 @@ import msgspec
 
 from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.gossip.sync import Gossip
+from capsa.core.keys import DeviceKey
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import SECRET_MESSAGES
+from capsa.core.mesh.messages import MESH_MESSAGES
+from capsa.core.mesh.records import PeerFacts, parse_record, sign_record
 from capsa.core.messages import PEER_MESSAGES, Message, Sync
 from capsa.core.peers.announcements import Announcer
 from capsa.core.peers.relays import RELAY_MESSAGES
@@ -25,6 +28,7 @@ from capsa.core.wire.records import PLAINTEXT_SIZE_MAX, NoiseSealer
 from capsa.errors import ProtocolError
 from capsa.net.identity import Role
 from capsa.net.memory import BulkMemory
+from capsa.net.mesh.values import decode_value, encode_value
 from capsa.net.noise import Handshake
 from capsa.net.secure import Inbound
 from capsa.testing.transports import pattern
@@ -42,6 +46,7 @@ _BULK_MAX: Final = 64 * 1024
 _PORTION: Final = 7
 _BETWEEN_NODES: Final = (*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES)
 _ANNOUNCER: Final = Announcer(seed("network"))
+_PEER: Final = sign_record(DeviceKey(seed("peer")), seed("network"), PeerFacts(bytes(16), "Ann", ("tcp://ann:1",)))
 _SYNCS: Final = Codec((Sync,))
 
 
@@ -228,6 +233,14 @@ def _announcement(data: bytes) -> None:
     assert _ANNOUNCER.read(name, 0.0) is None or name[:-1] == _announced(b"n" * 8)[:-1]
 
 
+def _peer_record(data: bytes) -> None:
+    assert parse_record(data, seed("network")).facts == _PEER.facts
+
+
+def _peer_value(data: bytes) -> None:
+    decode_value(memoryview(data))
+
+
 TARGETS: Final = [
     Target("handshake payload", _handshake_payload, lambda: list(proofs()), 200),
     Target("handshake message", _handshake_message, _handshake_messages, 200),
@@ -238,4 +251,7 @@ TARGETS: Final = [
     Target("message of a command", _messages(COMMAND_MESSAGES), lambda: _one_of_each(COMMAND_MESSAGES), 4_000),
     Target("sync", _sync, _syncs, 500),
     Target("name in a local network", _announcement, lambda: [_announced(b"n" * 8).encode()], 2_000),
+    Target("mesh message", _messages(MESH_MESSAGES), lambda: _one_of_each(MESH_MESSAGES), 300),
+    Target("mesh record", _peer_record, lambda: [_PEER.signed], 300),
+    Target("mesh value", _peer_value, lambda: [encode_value({"a": [1, 2.5, b"b", None], (1,): "ä"})], 1000),
 ]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -14,11 +14,10 @@ from capsa.core.control.adjustments import HOST_LENGTH_MAX
 from capsa.core.members.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_address
 from capsa.errors import FormatError, UsageError
 from capsa.net.transports.table import SCHEMES, parse_url
+from capsa.net.transports.urls import WILDCARDS
 
 NOWHERE: Final = "none"
 """In place of addresses: listen nowhere, advertise nothing."""
-WILDCARDS: Final = ("0.0.0.0", "::")
-"""Hosts that stand for all interfaces of a machine: to be listened on, never to be dialled."""
 
 _TCP: Final = "tcp"
 _ALL: Final = "*"
@@ -36,27 +35,30 @@ DAV_PORT: Final = 4751
 OFF: Final = "off"
 
 
-def listen_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
-    """Return the URLs to listen on, none for `none`; `what` names the option or setting in a `UsageError`."""
-    return _checked([_spelt_out(url, what, listening=True) for url in _alone(urls, what)], what)
+def listen_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
+    """Return the URLs to listen on, none for `none`; `what` names the option or setting in a `UsageError`.
+
+    `schemes` are those of the plug-ins that may be named; by default, of the installed ones.
+    """
+    return _checked([_spelt_out(url, what, listening=True) for url in _alone(urls, what)], what, schemes)
 
 
-def peer_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
+def peer_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
     """Return the URLs at which members may be dialled; `UsageError`."""
     urls = [_spelt_out(url, what) for url in urls]
     for url in urls:
-        parts = parse_url(url)
-        if parts.host in WILDCARDS or not parts.port:
+        parts = parse_url(url, schemes)
+        if parts.host in WILDCARDS or (parts.scheme in SCHEMES and not parts.port):
             raise UsageError(
                 f"{what} {url} is not an address that nodes can connect to.",
                 "Give a host name or IP address and a port above 0, as in tcp://home.example.net:4747.",
             )
-    return _checked(urls, what)
+    return _checked(urls, what, schemes)
 
 
-def advertised_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
+def advertised_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
     """Return the URLs to tell others in place of those listened on, none for `none`; `UsageError`."""
-    return peer_addresses(_alone(urls, what), what)
+    return peer_addresses(_alone(urls, what), what, schemes)
 
 
 def check_alert_url(text: str) -> str:
@@ -109,7 +111,7 @@ def _spelt_out(text: str, what: str, *, listening: bool = False) -> str:
     scheme, mark, bare = text.strip().partition("://")
     scheme, bare = (scheme.lower(), bare) if mark else (_TCP, scheme)
     if scheme not in SCHEMES:
-        return text
+        return f"{scheme}://{bare}"
     usual = SCHEMES[scheme].port
     bare, slash, path = bare.partition("/")
     path = slash + path if path else ""
@@ -148,11 +150,11 @@ def _is_ipv6(text: str) -> bool:
         return False
 
 
-def _checked(urls: Sequence[str], what: str) -> tuple[str, ...]:
+def _checked(urls: Sequence[str], what: str, schemes: Collection[str] | None) -> tuple[str, ...]:
     if len(urls) > ADDRESSES_MAX:
         raise UsageError(f"{what} takes at most {ADDRESSES_MAX} addresses.", "Give fewer.")
     for url in urls:
-        parse_url(url)
+        parse_url(url, schemes)
         if len(url) > ADDRESS_LENGTH_MAX:
             raise UsageError(
                 f"{what} has an address that is too long.", f"Use at most {ADDRESS_LENGTH_MAX} characters."

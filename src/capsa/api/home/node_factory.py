@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.home.addresses import WILDCARDS
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
@@ -29,10 +29,11 @@ from capsa.net.router.link import SystemRouterLink
 from capsa.net.throttle import RateLimit, limit_transports
 from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
+from capsa.net.transports.urls import WILDCARDS
 from capsa.node.app import Node
 from capsa.node.blocks.pause import MachineProbe
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
-from capsa.platform.sockets import listen_tcp
+from capsa.platform.sockets import listen_tcp, own_hosts
 from capsa.stores.bucket.base import FOLDER, Bucket
 from capsa.stores.compaction import CARE_RATE
 from capsa.stores.disk import BorrowingDisk, SystemDisk
@@ -40,8 +41,6 @@ from capsa.stores.log import segment_size_for
 from capsa.stores.preallocation import PREALLOCATION
 
 DEFAULT_LISTEN: Final = f"tcp://{WILDCARDS[0]}:{PORT}"
-_OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
-"""Addresses that stand for any on the internet (RFC 5737, RFC 3849)."""
 
 
 def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) -> Node:
@@ -60,10 +59,11 @@ def make_node(
     read_only: bool = False,
     router: str | None = None,
     probe: MachineProbe | None = None,
+    plugins: Sequence[Transport] = (),
 ) -> Node:
     """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others.
 
-    `router` is the identity of the one that may forward its port.
+    `router` is the identity of the one that may forward its port. `plugins` are used beside the installed transports.
     """
     credentials = home.credentials()
     disk = BorrowingDisk(home.root) if read_only else SystemDisk(home.root)
@@ -107,11 +107,11 @@ def make_node(
             repair_after=float(settings.repair_after or REPAIR_AFTER_SECONDS),
         ),
     )
-    transports: dict[str, Transport] = {"unix": UnixTransport()}  # for the commands of this home, without limits
+    transports: Mapping[str, Transport] = {}
     upload = RateLimit(settings.limit_upload or 0)
     if not read_only:
-        plain = make_transports(settings.tls, home.device().derive(Label.QUIC))
-        transports |= limit_transports(plain, upload=upload, download=settings.limit_download or 0)
+        plain = make_transports(settings.tls, home.device().derive(Label.QUIC), plugins)
+        transports = limit_transports(plain, upload=upload, download=settings.limit_download or 0)
     discovery = None
     if settings.lan:
         check_installed()
@@ -120,6 +120,7 @@ def make_node(
         config,
         disk=disk,
         transports=transports,
+        control=UnixTransport(),
         clock=SystemClock(),
         entropy=SystemEntropy(),
         workers=workers,
@@ -167,16 +168,3 @@ def free_listen() -> str:
         with suppress(OSError), listen_tcp((host.strip("[]"), port), family) as found:
             return f"tcp://{host}:{found.getsockname()[1]}"
     return address
-
-
-def own_hosts() -> tuple[str, ...]:
-    """Return this machine's IPv4 and IPv6 addresses towards the outside, or loopback if it has none. Sends nothing."""
-    found = []
-    for family, target in _OUTSIDE.items():
-        try:
-            with socket.socket(family, socket.SOCK_DGRAM) as probe:
-                probe.connect((target, 9))  # connecting a datagram socket only picks a route
-                found.append(str(probe.getsockname()[0]))
-        except OSError:
-            continue
-    return tuple(found) or ("127.0.0.1",)

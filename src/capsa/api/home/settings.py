@@ -509,12 +509,14 @@ class _Setting(Struct, frozen=True):
         except UsageError as error:
             raise self._error(f"cannot be used: {error.message}", error.hint) from None
 
-    def _addresses(self, check: Callable[[list[str], str], tuple[str, ...]]) -> tuple[str, ...]:
+    def _addresses(self, check: Callable[[list[str], str, set[str]], tuple[str, ...]]) -> tuple[str, ...]:
         urls = [NOWHERE] if self.value == NOWHERE else self.value
         if not isinstance(urls, list) or not all(isinstance(url, str) for url in urls):
             raise self._error("is not a list of addresses.")
+        # Any plug-in may be named. Otherwise all settings would become unreadable when one is uninstalled.
+        schemes = {url.strip().lower().partition("://")[0] for url in urls if "://" in url}
         try:
-            return check(urls, self.name)
+            return check(urls, self.name, schemes)
         except UsageError as error:
             raise UsageError(f"{self.path}: {error.message}", error.hint) from None
 

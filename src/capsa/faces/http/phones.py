@@ -14,7 +14,6 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.addresses import HttpAddress
-from capsa.api.home.node_factory import own_hosts
 from capsa.api.runtime import SystemClock
 from capsa.api.web.certificates import own_certificate
 from capsa.api.web.endpoint import listen_near
@@ -22,6 +21,7 @@ from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.http.tls import make_context
+from capsa.platform.sockets import own_hosts
 
 _log = logging.getLogger(__name__)
 PORT: Final = 4749

@@ -16,14 +16,13 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from capsa.api.home.addresses import DAV_PORT, S3_PORT, HttpAddress, parse_http
-from capsa.api.home.node_factory import own_hosts
 from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock
 from capsa.api.web.endpoint import listen_for_http, save_address, saved_address
 from capsa.errors import UsageError
 from capsa.faces.http.tls import certificate_of, make_context
 from capsa.installation import how_to_add
-from capsa.platform.sockets import wait_for_connection
+from capsa.platform.sockets import own_hosts, wait_for_connection
 
 _log = logging.getLogger(__name__)
 END_SECONDS: Final = 2

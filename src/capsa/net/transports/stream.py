@@ -19,7 +19,13 @@ Describe = Callable[[object], str]
 class StreamConnection(asyncio.BufferedProtocol):
     """A `Connection` and the protocol that feeds its receiver."""
 
-    def __init__(self, receiver: Receiver, describe: Describe, prepare: Callable[[asyncio.Transport], None]) -> None:
+    def __init__(
+        self,
+        receiver: Receiver,
+        describe: Describe = lambda name: "",
+        prepare: Callable[[asyncio.Transport], None] = lambda transport: None,
+    ) -> None:
+        """`describe` gives the values of `remote` and `local`. `prepare` may set socket options."""
         self._receiver = receiver
         self._describe = describe
         self._prepare = prepare

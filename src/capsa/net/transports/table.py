@@ -1,20 +1,22 @@
-"""The transports between nodes, by URL scheme: a new one is a module beside `tcp.py`, and a line here.
+"""The transports between nodes, by URL scheme: the built-in ones, and `plugins`.
 
-Its module imports the package that it needs only when it is used, and says how to install it.
+A new built-in one is a module beside `tcp.py`, and a line here. Its module imports the package that it needs only when
+it is used, and says how to install it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
-from capsa.core.peers.relays import is_relayed
+from capsa.core.peers import relays
 from capsa.errors import UsageError
-from capsa.net.base import Refuser, Transport
+from capsa.net.base import NoTransportError, Refuser, Transport
 from capsa.net.tls import TlsFiles
 from capsa.net.transports import grpc, http, iroh, tcp, ws
-from capsa.net.transports.urls import Url, parse_web_address
+from capsa.net.transports.plugins import SCHEME, Plugin, find_plugins
+from capsa.net.transports.urls import Url, parse_plugin_address, parse_web_address
 
 
 class Scheme(NamedTuple):
@@ -51,36 +53,81 @@ SCHEMES: Final[Mapping[str, Scheme]] = {
     "iroh": Scheme(lambda _, secret: iroh.IrohTransport(secret), lambda url: iroh.parse_address(url).url, PORT, cost=4),
 }
 
+_RESERVED: Final = frozenset((*SCHEMES, relays.SCHEME, "unix"))
+"""The schemes that no plug-in can have. `unix` is that of the control socket, which peers must not be able to name."""
 _RELAY_COST: Final = 100
 
 
 def cost_of(address: str) -> int:
     """Return the cost of the transport of an address; 0 for schemes that are not in this table."""
     entry = SCHEMES.get(_scheme(address))
-    return _RELAY_COST if is_relayed(address) else entry.cost if entry else 0
+    return _RELAY_COST if relays.is_relayed(address) else entry.cost if entry else 0
 
 
 def _scheme(address: str) -> str:
     return address.partition(":")[0].lower()
 
 
-def parse_url(url: str) -> Url:
-    """Return the parts of a node's URL; `UsageError` if no transport can use it."""
-    scheme, mark, _ = url.partition("://")
-    if mark and scheme.lower() not in SCHEMES:
-        others = ", ".join(f"{scheme}://" for scheme in SCHEMES if scheme != "tcp")
-        raise UsageError(
-            f"{url!r} is not an address that capsa can use.", f"Write it as tcp://host:port, or with one of {others}."
+class TransportTable(Mapping[str, Transport]):
+    """All transports by their schemes: the built-in ones, then those that a program has given, then the installed ones.
+
+    The installed packages are searched only when a further scheme is asked for, since that would delay each command.
+    """
+
+    def __init__(self, tls: TlsFiles | None = None, secret: bytes = b"", given: Iterable[Transport] = ()) -> None:
+        """Transports with TLS use these files; those with keys of their own use this secret, or a new one."""
+        self._ready = {scheme: entry.make(tls or TlsFiles(), secret) for scheme, entry in SCHEMES.items()}
+        for transport in given:
+            self._add(transport)
+
+    def _add(self, transport: Transport) -> None:
+        scheme = getattr(transport, "scheme", None)
+        if isinstance(transport, type) or not (isinstance(scheme, str) and SCHEME.fullmatch(scheme)):
+            raise UsageError(
+                f"{transport!r} is not a transport.", "Pass a list of instances, each with a scheme in lower case."
+            )
+        if scheme in _RESERVED or scheme in self._ready:
+            raise UsageError(f"The scheme {scheme}:// is taken.", "Give your transport another scheme.")
+        self._ready[scheme] = Plugin(scheme, lambda: transport)
+
+    @cached_property
+    def _installed(self) -> dict[str, Plugin]:
+        return find_plugins({*_RESERVED, *self._ready})
+
+    def __getitem__(self, scheme: str) -> Transport:
+        return self._ready[scheme] if scheme in self._ready else self._installed[scheme]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter([*self._ready, *self._installed])
+
+    def __len__(self) -> int:
+        return len(self._ready) + len(self._installed)
+
+
+def parse_url(url: str, schemes: Collection[str] | None = None) -> Url:
+    """Return the parts of a node's URL, or raise `UsageError`.
+
+    Its scheme must be built in, or one of `schemes`. These are the installed ones by default.
+    """
+    scheme = _scheme(url) if "://" in url else "tcp"
+    if scheme in SCHEMES:
+        return SCHEMES[scheme].parse(url)
+    known = TransportTable() if schemes is None else schemes
+    if scheme not in known or scheme in _RESERVED or not SCHEME.fullmatch(scheme):
+        others = ", ".join(f"{one}://" for one in dict.fromkeys((*SCHEMES, *known)) if one not in ("tcp", scheme))
+        raise NoTransportError(
+            f"{url!r} is not an address that capsa can use.",
+            f"Write it as tcp://host:port, or with one of {others}. Other schemes need a plug-in.",
         )
-    return SCHEMES[scheme.lower() if mark else "tcp"].parse(url)
+    return parse_plugin_address(url)
 
 
-def make_transports(tls: TlsFiles, secret: bytes = b"") -> dict[str, Transport]:
-    """Return all transports; those with TLS use these files, those with keys of their own this secret or a new one."""
-    return {scheme: entry.make(tls, secret) for scheme, entry in SCHEMES.items()}
+def make_transports(tls: TlsFiles, secret: bytes = b"", given: Iterable[Transport] = ()) -> Mapping[str, Transport]:
+    """Return a `TransportTable`. Raises `UsageError` if one of the `given` transports cannot be used."""
+    return TransportTable(tls, secret, given)
 
 
 async def try_listening(url: str, tls: TlsFiles) -> None:
     """Listen on a URL for a moment; raises as `Transport.listen`."""
-    transport = make_transports(tls)[parse_url(url).scheme]
-    await (await transport.listen(url, Refuser)).close()
+    table = TransportTable(tls)
+    await (await table[parse_url(url, table).scheme].listen(url, Refuser)).close()

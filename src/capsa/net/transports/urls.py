@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from capsa.errors import UsageError
+
+WILDCARDS: Final = ("0.0.0.0", "::")
+"""Hosts that stand for all interfaces of a machine: to be listened on, never to be dialled."""
 
 
 class Url(NamedTuple):
@@ -45,3 +49,27 @@ def parse_web_address(address: str, scheme: str) -> Url:
     ):
         raise UsageError(f"{address!r} is not a {scheme}:// address.", f"Write it as {scheme}://host:port/path.")
     return Url(scheme, host, port, f"/{path}" if path else "")
+
+
+def parse_plugin_address(address: str) -> Url:
+    """Return the parts of a URL whose meaning only a plug-in knows. It may lack a host and a port."""
+    try:
+        parts = urlsplit(address)
+        return Url(parts.scheme, parts.hostname or "", parts.port or 0, parts.path)
+    except ValueError:
+        raise UsageError(
+            f"{address!r} is not a valid URL.", "Write it as scheme://host:port/path, or as scheme:///path."
+        ) from None
+
+
+def expand_wildcards(addresses: Iterable[str], own_hosts: Callable[[], Sequence[str]]) -> tuple[str, ...]:
+    """Replace the wildcards in listeners' addresses by this computer's hosts. That of IPv4 means no IPv6 hosts."""
+    expanded: list[str] = []
+    for address in addresses:
+        url = urlsplit(address)
+        if url.hostname in WILDCARDS:
+            hosts = [host for host in own_hosts() if ":" in url.hostname or ":" not in host]
+            expanded += [url._replace(netloc=Url("", host, url.port or 0).authority).geturl() for host in hosts]
+        else:
+            expanded.append(address)
+    return tuple(expanded)

@@ -13,8 +13,9 @@ from capsa.core.members.statements import ADDRESSES_MAX
 from capsa.core.messages import Sync
 from capsa.core.peers.absences import check_absence, is_back
 from capsa.errors import CapsaError, RefusedError
-from capsa.net.base import Listener
+from capsa.net.base import Listener, NoTransportError
 from capsa.net.pool import Pool
+from capsa.net.transports.urls import expand_wildcards
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.runtime import Clock, loop_time
@@ -22,8 +23,6 @@ from capsa.runtime import Clock, loop_time
 _log = logging.getLogger(__name__)
 _FREE_STEPS: Final = 64
 """In how many steps a node tells what room it has."""
-_IPV4: Final = "0.0.0.0"
-_WILDCARDS: Final = {_IPV4, "::"}
 
 
 class OwnAbsence:
@@ -84,9 +83,19 @@ class Listeners(Component):
         """Listen at all addresses; where any port will do, at the one used last time, if it is free.
 
         The others look for us there: if all nodes of a network restart, none could learn of a new port.
+
+        A missing or broken plug-in stops the node only if that leaves it no address.
         """
+        skipped: dict[str, NoTransportError] = {}
         for address in self._config.listen:
-            self._listeners.append(await self._listen(address))
+            try:
+                self._listeners.append(await self._listen(address))
+            except NoTransportError as error:
+                skipped[address] = error
+        for address, failure in skipped.items():
+            if not self._listeners:
+                raise failure
+            _log.warning("this node does not listen on %s: %s %s", address, failure.message, failure.hint)
 
     async def _listen(self, address: str) -> Listener:
         url = urlsplit(address)
@@ -108,19 +117,7 @@ class Listeners(Component):
         """Return the configured addresses, else the listeners', with wildcards resolved."""
         if self._config.advertise is not None:
             return self._config.advertise
-        advertised: list[str] = []
-        for address in self.addresses():
-            url = urlsplit(address)
-            if url.hostname in _WILDCARDS:
-                advertised += [url._replace(netloc=f"{host}:{url.port}").geturl() for host in self._hosts(url.hostname)]
-            else:
-                advertised.append(address)
-        return tuple(advertised)
-
-    def _hosts(self, wildcard: str | None) -> list[str]:
-        """Return this computer's addresses behind a wildcard: that of IPv4 means no others."""
-        both = wildcard != _IPV4
-        return [f"[{host}]" if ":" in host else host for host in self._config.hosts() if both or ":" not in host]
+        return expand_wildcards(self.addresses(), self._config.hosts)
 
     async def announce(self) -> None:
         """Tell others where this node listens and what room it has: now, and whenever that has changed."""

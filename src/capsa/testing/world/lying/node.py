@@ -95,7 +95,7 @@ class _LyingSession(Session):
         message: Message,
         payload: Sequence[Buffer] = (),
         *,
-        timeout: float,
+        timeout: float | None,
         while_moving: bool = False,
         answer_size: int = 0,
     ) -> Reply:

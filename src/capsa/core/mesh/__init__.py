@@ -1,0 +1,4 @@
+"""The pure part of `capsa.net.Peer`: its `messages`, the signed `records` of peers, and the `directory` of those.
+
+May use, of the packages beside it: `members`.
+"""

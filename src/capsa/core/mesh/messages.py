@@ -1,0 +1,122 @@
+"""The messages between two instances of `capsa.net.Peer`. docs/design/peers.md specifies them."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Final, TypeAlias
+
+from msgspec import Meta
+
+from capsa.core.mesh.records import RECORD_SIZE_MAX
+from capsa.core.messages import Count, Id, Message, Ping, Pong, Replies, kinds_of
+
+PEERS_MAX: Final = 256
+"""The other peers that one peer is connected to."""
+
+SignedRecord: TypeAlias = Annotated[bytes, Meta(max_length=RECORD_SIZE_MAX)]
+StreamId: TypeAlias = Annotated[bytes, Meta(max_length=16)]
+
+
+class Accepted(Message, frozen=True, array_like=True):
+    """A reply without fields. In reply to a request of the application, its payload is the encoded answer."""
+
+    code = 900
+
+
+# --- membership
+
+
+class Introduce(Message, frozen=True, array_like=True):
+    """Give the sender's own record. The dialling peer sends this first, and the reply has the same shape."""
+
+    code = 901
+    record: SignedRecord
+
+
+class GetPeers(Message, frozen=True, array_like=True):
+    """Ask for the records of the receiver's peers, apart from those that the sender is `connected` to."""
+
+    code = 902
+    connected: Annotated[tuple[Id, ...], Meta(max_length=PEERS_MAX)]
+
+
+class PeerList(Message, frozen=True, array_like=True):
+    code = 903
+    records: Annotated[tuple[SignedRecord, ...], Meta(max_length=PEERS_MAX)]
+
+
+class Goodbye(Message, frozen=True, array_like=True):
+    """Say that the sender is stopping."""
+
+    code = 904
+
+
+# --- the application's messages
+
+
+class Purpose(IntEnum):
+    """How an application's message was sent."""
+
+    SEND = 0
+    BROADCAST = 1
+    REQUEST = 2
+    STREAM = 3
+
+
+class Deliver(Message, frozen=True, array_like=True):
+    """Put the value in the payload into the receiver's inbox."""
+
+    code = 905
+    number: Count
+    """Names this message among those of its sender."""
+    purpose: Purpose
+    stream: StreamId = b""
+
+
+class Withdraw(Message, frozen=True, array_like=True):
+    """Say that the sender no longer waits for the reply to its `Deliver` with this number."""
+
+    code = 906
+    number: Count
+
+
+# --- streams; a repeat of any of these messages changes nothing
+
+
+class StreamPiece(Message, frozen=True, array_like=True):
+    """Carry the piece of a stream with this index in the payload. An empty piece is the end of the data."""
+
+    code = 907
+    stream: StreamId
+    index: Count
+
+
+class StreamCredit(Message, frozen=True, array_like=True):
+    """Say how many pieces the application has read, which lets the writer send further ones."""
+
+    code = 908
+    stream: StreamId
+    read: Count
+    is_closed: bool
+    """Whether the application will read no more."""
+
+
+class StreamReset(Message, frozen=True, array_like=True):
+    """Say that a stream has failed, in both directions."""
+
+    code = 909
+    stream: StreamId
+
+
+MESH_REPLIES: Final[Replies] = {
+    Ping: Pong,
+    Introduce: Introduce,
+    GetPeers: PeerList,
+    Goodbye: Accepted,
+    Deliver: Accepted,
+    Withdraw: Accepted,
+    StreamPiece: Accepted,
+    StreamCredit: Accepted,
+    StreamReset: Accepted,
+}
+MESH_MESSAGES: Final = kinds_of(MESH_REPLIES)

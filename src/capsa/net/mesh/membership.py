@@ -1,0 +1,339 @@
+"""Find the other peers by gossip, keep a session with each of them, and notice when one has left."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from msgspec import Struct
+
+from capsa.core.ids import NodeId, format_id
+from capsa.core.mesh.directory import Directory, next_pause
+from capsa.core.mesh.messages import MESH_MESSAGES, PEERS_MAX, Accepted, GetPeers, Goodbye, Introduce, PeerList
+from capsa.core.mesh.records import PeerRecord, parse_record
+from capsa.core.messages import Ping, Pong
+from capsa.core.peers.failure_detector import FailureDetector, NodeState
+from capsa.errors import BusyError, CapsaError, IntegrityError, ProtocolError, UnreachableError, UsageError
+from capsa.net.addresses import AddressMemory, OwnAddressError
+from capsa.net.base import Transport
+from capsa.net.identity import Authenticator
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.secret_choice import UnprovenError
+from capsa.net.session import Handler, Handlers, Session
+from capsa.runtime import Entropy, Signal, TaskOwner, concurrently, loop_time
+
+GOSSIP_SECONDS: Final = 1.0
+"""The length of a gossip round, in which a peer asks one other peer for its list."""
+RECONNECT_SECONDS: Final = 3.0
+"""How long a peer may be without a connection before it counts as having left."""
+_TICK_SECONDS: Final = 0.5
+_STALL_SECONDS: Final = 5.0
+"""After a longer gap between two ticks, this process was stopped itself, and the others' silence means nothing."""
+_ANSWER_SECONDS: Final = 10.0
+_GOODBYE_SECONDS: Final = 2.0
+_DIALS_MAX: Final = 32
+
+_log = logging.getLogger(__name__)
+
+
+class RemotePeer(Struct, frozen=True):
+    """Another peer."""
+
+    id: str
+    """Its public key, which it has proved to own."""
+    name: str
+    """The name that it has chosen. Several peers may choose the same name."""
+    addresses: tuple[str, ...]
+
+
+class Member(Struct, eq=False):
+    """A peer from the moment that it joins until it leaves. If it joins again, it is a new member."""
+
+    peer: RemotePeer
+    record: PeerRecord
+    connected_at: float
+    """When it was last seen to have an open session."""
+    received: int = 0
+    """The bytes that its session had brought at the last tick."""
+
+
+class _NoAddressMemory(AddressMemory):
+    """Remembers no address. Peers get a new id with each start, so the memory would grow without bound."""
+
+    def worked(self, node: NodeId, address: str) -> None:
+        """Do nothing."""
+
+
+class Membership(TaskOwner):
+    """The members, as one peer sees them. `run` owns all tasks of that peer."""
+
+    def __init__(
+        self, transports: Mapping[str, Transport], identity: Authenticator, handler: Handler, entropy: Entropy
+    ) -> None:
+        self.members: dict[NodeId, Member] = {}
+        self.changed = Signal()
+        """Fires when a member joins, reconnects or leaves, and when this peer stops."""
+        self.on_reconnect: Callable[[Member], None] = lambda member: None
+        self.on_leave: Callable[[Member], None] = lambda member: None
+        self.is_stopped = False
+        self.bootstrap_failure = ""
+        """Why the last dial of a bootstrap address failed; empty if it worked."""
+        self.pool = Pool(
+            transports,
+            identity,
+            handler,
+            entropy=entropy,
+            messages=MESH_MESSAGES,
+            on_open=lambda session: self.changed.fire(),
+            keep=self.members.__contains__,
+            worked=_NoAddressMemory(),
+        )
+        self.handlers: Handlers = {
+            Ping: self._answer_ping,
+            Introduce: self._answer_introduction,
+            GetPeers: self._list_peers,
+            Goodbye: self._answer_goodbye,
+        }
+        self._identity = identity
+        self._entropy = entropy
+        self._record: PeerRecord | None = None
+        self._directory = Directory()
+        self._detector = FailureDetector(identity.node)
+        self._dialling: set[NodeId] = set()
+
+    # --- starting and stopping
+
+    async def run(self) -> None:
+        try:
+            await concurrently([super().run(), self.pool.run(), self._tick(), self._gossip()])
+        finally:
+            self._stop()
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Start a task that must not raise, unless this peer has stopped."""
+        if self._tasks is None:
+            work.close()
+        else:
+            self._tasks.create_task(work)
+
+    async def begin(self, record: PeerRecord, bootstrap: Sequence[str]) -> None:
+        """Join the network under this record, once `run` runs."""
+        await self.pool.wait_until_running()
+        self._record = record
+        for address in bootstrap:
+            self.spawn(self._bootstrap(address))
+
+    async def say_goodbye(self) -> None:
+        """Tell all members that this peer stops, and let the replies that it has given reach them."""
+
+        async def tell(session: Session) -> None:
+            with suppress(CapsaError):
+                await session.call(Goodbye(), timeout=_GOODBYE_SECONDS)
+                session.close()
+                await session.wait_closed()
+
+        self._stop()
+        await concurrently([tell(session) for session in self.pool.sessions.values()])
+
+    def _stop(self) -> None:
+        self.is_stopped = True
+        for member in list(self.members.values()):
+            self._remove(member)
+        self.changed.fire()
+
+    # --- for senders and receivers
+
+    async def session_with(self, member: Member) -> Session:
+        """Return a member's session, and wait while it reconnects. Raises `UnreachableError` once it has left."""
+        node = member.record.node
+        while self.members.get(node) is member:
+            if (session := self.pool.current(node)) is not None:
+                return session
+            await self.changed.wait()
+        raise UnreachableError("This peer has stopped." if self.is_stopped else f"{member.peer.name} has left.")
+
+    async def wait_for_introduction(self, node: NodeId) -> Member:
+        """Return the member whose message has overtaken its introduction."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                await self.changed.until(lambda: node in self.members or self.is_stopped)
+        if node not in self.members:
+            raise UnreachableError("The receiver is no longer connected to this peer.")
+        return self.members[node]
+
+    # --- joining
+
+    async def _bootstrap(self, address: str) -> None:
+        """Dial an address whenever its peer is not a member. That heals a partition that has outlasted all records."""
+        pause, reported = 0.0, ""
+        while not self.is_stopped:
+            try:
+                session = await self.pool.dial(address)
+                await self._introduce(session)
+            except OwnAddressError:  # all peers may have one list, and a host name may lead to another peer next time
+                pass
+            except CapsaError as error:
+                self.bootstrap_failure = _explain(address, error)
+                if reported != self.bootstrap_failure:
+                    reported = self.bootstrap_failure
+                    is_mistake = isinstance(error, UnprovenError | UsageError)
+                    _log.log(logging.WARNING if is_mistake else logging.INFO, "%s", reported)
+            else:
+                pause, reported, self.bootstrap_failure = 0.0, "", ""
+                await self._ask_for_peers(session)
+                while session.peer.node in self.members:
+                    await self.changed.wait()
+            pause = next_pause(pause)
+            await asyncio.sleep(pause)
+
+    def _dial_due(self) -> None:
+        is_full = len(self.members) >= PEERS_MAX
+        for record in () if self.is_stopped else self._directory.due(loop_time()):
+            if len(self._dialling) >= _DIALS_MAX:
+                return
+            if record.node not in self._dialling and (record.node in self.members or not is_full):
+                self._dialling.add(record.node)
+                self.spawn(self._dial(record))
+
+    async def _dial(self, record: PeerRecord) -> None:
+        try:
+            await self._introduce(await self.pool.session(record.node, record.facts.addresses))
+        except CapsaError as error:
+            _log.debug("cannot connect to %s: %s", format_id(record.node), error.message)
+            self._directory.postpone(record, loop_time())
+        finally:
+            self._dialling.discard(record.node)
+
+    async def _introduce(self, session: Session) -> None:
+        try:
+            reply = (await session.call(self._introduction(), timeout=_ANSWER_SECONDS)).body
+            if not isinstance(reply, Introduce):
+                raise ProtocolError("The other side did not introduce itself.")
+            self._admit(session, reply)
+        except CapsaError:
+            session.retire()
+            raise
+
+    async def _answer_introduction(self, session: Session, message: Introduce, payload: memoryview) -> Answer:
+        reply = self._introduction()
+        self._admit(session, message)
+        return reply, ()
+
+    def _introduction(self) -> Introduce:
+        if self._record is None:
+            raise BusyError("The peer is starting.")
+        return Introduce(self._record.signed)
+
+    def _admit(self, session: Session, introduction: Introduce) -> None:
+        node, record = session.peer.node, parse_record(introduction.record, self._identity.network)
+        if record.node != node:
+            raise ProtocolError("A peer has introduced itself with the record of another one.")
+        if self.is_stopped:
+            raise UnreachableError("The peer has stopped.")
+        if (member := self.members.get(node)) is not None and member.record != record:  # it has restarted
+            self._remove(member)
+        if node in self.members:
+            self.on_reconnect(self.members[node])
+        elif len(self.members) >= PEERS_MAX:
+            raise BusyError(f"A peer can be connected to at most {PEERS_MAX} others.")
+        else:
+            peer = RemotePeer(format_id(node), record.facts.name, record.facts.addresses)
+            self.members[node] = Member(peer, record, loop_time())
+        self._directory.remove(node)
+        self._detector.heard(node, loop_time())
+        self.changed.fire()
+
+    # --- gossip
+
+    async def _gossip(self) -> None:
+        while True:
+            await asyncio.sleep(GOSSIP_SECONDS)
+            if sessions := [session for node in self.members if (session := self.pool.current(node))]:
+                chosen = sessions[int.from_bytes(self._entropy.take(4)) % len(sessions)]
+                self.spawn(self._ask_for_peers(chosen))
+
+    async def _ask_for_peers(self, session: Session) -> None:
+        try:
+            reply = (await session.call(GetPeers(tuple(self.members)), timeout=_ANSWER_SECONDS)).body
+        except CapsaError:  # the next round asks another peer
+            return
+        verified = self._directory.by_signed()
+        for signed in reply.records if isinstance(reply, PeerList) else ():
+            with suppress(IntegrityError):
+                record = verified.get(signed) or parse_record(signed, self._identity.network)
+                if record.node != self._identity.node and record.node not in self.members:
+                    self._directory.add(record, loop_time())
+        self._dial_due()
+
+    async def _list_peers(self, session: Session, message: GetPeers, payload: memoryview) -> Answer:
+        known = {session.peer.node, *message.connected}
+        records = (member.record for node, member in self.members.items() if node not in known)
+        return PeerList(tuple(record.signed for record in records if record.facts.addresses)), ()
+
+    # --- leaving
+
+    async def _tick(self) -> None:
+        while True:
+            before = loop_time()
+            await asyncio.sleep(_TICK_SECONDS)
+            now = loop_time()
+            for member in list(self.members.values()):
+                self._watch(member, now, has_stalled=now - before > _STALL_SECONDS)
+            result = self._detector.tick(now)
+            for event in result.events:
+                if event.state is NodeState.GONE:
+                    self._give_up(self.members[event.node])
+            for node in result.pings:
+                if (session := self.pool.current(node)) is not None:
+                    self.spawn(self._ping(session))
+            self._dial_due()
+
+    def _watch(self, member: Member, now: float, *, has_stalled: bool) -> None:
+        """Count any byte as a sign of life: on a slow connection, a pong may wait behind a large message."""
+        node = member.record.node
+        session = self.pool.sessions.get(node)
+        received = member.received if session is None else session.channel.moved_in()
+        if has_stalled or received != member.received:
+            member.received = received
+            self._detector.heard(node, now)
+        if has_stalled or session is not None:
+            member.connected_at = now
+        if now - member.connected_at > RECONNECT_SECONDS:
+            self._give_up(member)
+        elif self.pool.current(node) is None:
+            self._directory.add(member.record, now)
+
+    async def _ping(self, session: Session) -> None:
+        with suppress(CapsaError):  # the failure detector judges the silence
+            await session.call(Ping(), timeout=_ANSWER_SECONDS)
+
+    async def _answer_ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:
+        return Pong(), ()
+
+    async def _answer_goodbye(self, session: Session, message: Goodbye, payload: memoryview) -> Answer:
+        if (member := self.members.get(session.peer.node)) is not None:
+            self._remove(member)
+        return Accepted(), ()
+
+    def _give_up(self, member: Member) -> None:
+        """Take a silent member for gone, and go on dialling it."""
+        self._remove(member)
+        self._directory.add(member.record, loop_time())
+        if (session := self.pool.sessions.get(member.record.node)) is not None:
+            session.abort()
+
+    def _remove(self, member: Member) -> None:
+        del self.members[member.record.node]
+        self._detector.forget(member.record.node)
+        self.on_leave(member)
+        self.changed.fire()
+
+
+def _explain(address: str, error: CapsaError) -> str:
+    if isinstance(error, UnprovenError):
+        return f"The program at {address} ended the handshake. It may have another secret."
+    return error.message

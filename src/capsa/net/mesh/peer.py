@@ -1,0 +1,289 @@
+"""`Peer`: messages, requests and streams among all programs that share a secret."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager
+from types import TracebackType
+from typing import Any, Final, Self
+
+from msgspec import Struct
+
+from capsa.core.ids import format_id
+from capsa.core.keys import ENTROPY_SIZE, DeviceKey, Label, derive
+from capsa.core.members.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_name
+from capsa.core.mesh.messages import PEERS_MAX, Purpose
+from capsa.core.mesh.records import PeerFacts, PeerRecord, sign_record
+from capsa.core.messages import Message
+from capsa.errors import CapsaError, DeadlineError, FormatError, ProtocolError, UnreachableError, UsageError
+from capsa.net.base import Transport
+from capsa.net.identity import SharedSecret
+from capsa.net.mesh.inbox import Inbox, IncomingMessage
+from capsa.net.mesh.membership import Member, Membership, RemotePeer
+from capsa.net.mesh.outbox import Outbox
+from capsa.net.mesh.streams import Stream, StreamTable
+from capsa.net.mesh.values import decode_value, encode_value
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import TransportTable, parse_url
+from capsa.net.transports.urls import expand_wildcards
+from capsa.platform.entropy import SystemEntropy
+from capsa.platform.sockets import own_hosts
+from capsa.runtime import Entropy, concurrently, wait_uncancelled
+
+SECRET_SIZE_MIN: Final = 16
+TIMEOUT_SECONDS: Final = 30.0
+_NONCE_SIZE: Final = 16
+_ID_SHOWN: Final = 8
+
+
+class PeerEvent(Struct, frozen=True):
+    """A peer has joined or left."""
+
+    peer: RemotePeer
+    joined: bool
+
+
+class Peer:
+    """One participant of a peer-to-peer network. It runs within its `async with` block.
+
+    async with Peer(secret, bootstrap=["tcp://192.168.1.5:7000"]) as peer:
+        await peer.wait_for_peers(1)
+        await peer.broadcast("hello")
+        async for message in peer.messages():
+            print(message.sender.name, message.data)
+    """
+
+    def __init__(
+        self,
+        secret: str | bytes,
+        *,
+        listen: str | Sequence[str] = "tcp://0.0.0.0:0",
+        bootstrap: str | Sequence[str] = (),
+        advertise: str | Sequence[str] | None = None,
+        name: str = "",
+        key: bytes | None = None,
+        transports: Iterable[Transport] = (),
+        tls: TlsFiles | None = None,
+        entropy: Entropy | None = None,
+    ) -> None:
+        """Check the arguments, or raise `UsageError`.
+
+        - `secret`: at least 16 random bytes or characters. Everybody who has it can join.
+        - `listen`: the addresses at which this peer accepts connections. Port 0 means any free port.
+        - `bootstrap`: the addresses of some other peers. The rest are found by gossip.
+        - `advertise`: the addresses at which others reach this peer, if they differ from those in `listen`.
+        - `name`: what others see as this peer's name; by default, the beginning of its id.
+        - `key`: 32 secret random bytes, which give this peer the same id at each start.
+        - `transports`: further transports, beside the built-in and the installed ones.
+        - `tls`: the certificate files for the transports that use TLS.
+        - `entropy`: the source of all randomness, for deterministic tests.
+        """
+        self._entropy = entropy or SystemEntropy()
+        self._key = _device_key(self._entropy.take(ENTROPY_SIZE) if key is None else key)
+        self._identity = _identity(self._key, secret)
+        self.id: str = format_id(self._key.node)
+        self.name: str = check_name(name) or self.id[:_ID_SHOWN]
+        self.addresses: tuple[str, ...] = ()
+        """Where others reach this peer, once it has started."""
+
+        table = TransportTable(tls, self._key.derive(Label.QUIC), transports)
+        self._listen = _addresses(listen, table)
+        self._bootstrap = _addresses(bootstrap, table)
+        self._advertise = None if advertise is None else _addresses(advertise, table)
+
+        self._membership = membership = Membership(table, self._identity, self._handle, self._entropy)
+        self._streams = StreamTable(membership)
+        self._inbox = Inbox(membership, self._streams)
+        self._outbox = Outbox(membership)
+        self._handlers = {**membership.handlers, **self._streams.handlers, **self._inbox.handlers}
+        self._running: asyncio.Task[None] | None = None
+        membership.on_reconnect = self._streams.check_all
+        membership.on_leave = self._forget
+
+    def __repr__(self) -> str:
+        return f"Peer(name={self.name!r}, id={self.id!r})"
+
+    # --- starting and stopping
+
+    async def __aenter__(self) -> Self:
+        """Listen, and begin to dial the bootstrap addresses. Raises `RefusedError` if an address is in use."""
+        if self._running is not None:
+            raise UsageError("A Peer can be started only once.", "Create a new one.")
+        # A task group around the application's block would wrap the application's errors in an exception group.
+        self._running = asyncio.create_task(self._membership.run())
+        self._running.add_done_callback(lambda _: self._inbox.close())
+        try:
+            listening = [(await self._membership.pool.listen(address)).address for address in self._listen]
+            self.addresses = expand_wildcards(listening, own_hosts) if self._advertise is None else self._advertise
+            await self._membership.begin(self._sign_record(), self._bootstrap)
+        except BaseException:
+            await self._stop()
+            raise
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        try:
+            self._inbox.close()
+            await self._membership.say_goodbye()
+        finally:
+            await self._stop()
+
+    async def _stop(self) -> None:
+        assert self._running is not None
+        self._running.cancel()
+        await wait_uncancelled(self._running)
+        if not self._running.cancelled():
+            self._running.result()
+
+    def _sign_record(self) -> PeerRecord:
+        facts = PeerFacts(self._entropy.take(_NONCE_SIZE), self.name, self.addresses)
+        try:
+            return sign_record(self._key, self._identity.network, facts)
+        except FormatError:
+            raise UsageError(
+                "This peer has too many addresses, or one that is too long.",
+                f"Advertise at most {ADDRESSES_MAX}, of {ADDRESS_LENGTH_MAX} characters each and 2,500 in all.",
+            ) from None
+
+    # --- the other peers
+
+    @property
+    def peers(self) -> list[RemotePeer]:
+        """Return the other peers that are connected now, in the order in which they joined."""
+        return [member.peer for member in self._membership.members.values()]
+
+    async def wait_for_peers(self, count: int = 1, *, timeout: float | None = TIMEOUT_SECONDS) -> list[RemotePeer]:
+        """Return `peers` as soon as there are at least `count`. Raises `DeadlineError` after `timeout` seconds."""
+        membership = self._membership
+        try:
+            async with asyncio.timeout(timeout):
+                while len(membership.members) < count:
+                    self._check_running()
+                    await membership.changed.wait()
+        except TimeoutError:
+            found = f"Found {len(membership.members)} of {count} peers within {timeout:g} seconds."
+            raise DeadlineError(f"{found} {membership.bootstrap_failure}".rstrip()) from None
+        return self.peers
+
+    async def events(self) -> AsyncIterator[PeerEvent]:
+        """Yield an event for each peer that is connected now, and then whenever one joins or leaves.
+
+        Events are not queued: a peer that both joins and leaves between two steps of the loop is left out.
+        """
+        self._check_started()
+        reported: dict[Member, None] = {}
+        while not self._membership.is_stopped:
+            members = dict.fromkeys(self._membership.members.values())
+            events = [PeerEvent(one.peer, joined=False) for one in reported if one not in members]
+            events += [PeerEvent(one.peer, joined=True) for one in members if one not in reported]
+            reported = members
+            for event in events:
+                yield event
+            if not events:
+                await self._membership.changed.wait()
+
+    # --- messages
+
+    def messages(self) -> AsyncIterator[IncomingMessage]:
+        """Iterate over the incoming messages until this peer stops. Each message goes to only one of several loops."""
+        self._check_started()
+        return self._inbox
+
+    async def send(self, to: RemotePeer | str, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> None:
+        """Return once a message is in the inbox of a peer, which `to` may also name by its id.
+
+        Raises `UnreachableError` if that is not confirmed. The message may have arrived nevertheless.
+        """
+        await self._outbox.deliver(self._find(to), Purpose.SEND, encode_value(data), timeout)
+
+    async def request(self, to: RemotePeer | str, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> Any:
+        """Send a message, and return the receiver's reply. Raises as `send`, or `RefusedError` if it refuses."""
+        return decode_value(await self._outbox.deliver(self._find(to), Purpose.REQUEST, encode_value(data), timeout))
+
+    async def broadcast(self, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> list[RemotePeer]:
+        """Send a message to all `peers` at once, and return those that have confirmed it."""
+        self._check_running()
+        payload = encode_value(data)
+
+        async def send_to(member: Member) -> RemotePeer | None:
+            try:
+                await self._outbox.deliver(member, Purpose.BROADCAST, payload, timeout)
+            except CapsaError:
+                return None
+            return member.peer
+
+        reached = await concurrently([send_to(member) for member in self._membership.members.values()])
+        return [peer for peer in reached if peer is not None]
+
+    @asynccontextmanager
+    async def open_stream(
+        self, to: RemotePeer | str, data: object = None, *, timeout: float | None = TIMEOUT_SECONDS
+    ) -> AsyncIterator[Stream]:
+        """Send a message that has a `stream`, and yield this end of it. `timeout` limits only the opening."""
+        member, payload = self._find(to), encode_value(data)
+        state = self._streams.add(member, self._entropy.take(_NONCE_SIZE))
+        async with Stream(state) as stream:
+            await self._outbox.deliver(member, Purpose.STREAM, payload, timeout, state.id)
+            state.is_accepted = True
+            yield stream
+
+    # --- inside
+
+    def _check_started(self) -> None:
+        if self._running is None:
+            raise UsageError("This peer has not been started.", "Use it in an 'async with' block.")
+
+    def _check_running(self) -> None:
+        self._check_started()
+        if self._membership.is_stopped:
+            raise UnreachableError("This peer has stopped.")
+
+    def _find(self, peer: RemotePeer | str) -> Member:
+        self._check_running()
+        if not isinstance(peer, RemotePeer | str):
+            raise UsageError("The receiver must be one of Peer.peers, or the id of a peer.")
+        wanted = peer if isinstance(peer, str) else peer.id
+        for member in self._membership.members.values():
+            if member.peer.id == wanted:
+                return member
+        raise UnreachableError(
+            f"No connected peer has the id {peer!r}." if isinstance(peer, str) else f"{peer.name} is not connected."
+        )
+
+    def _forget(self, member: Member) -> None:
+        self._streams.fail_all(member)
+        self._inbox.forget(member)
+        self._outbox.forget(member)
+
+    async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
+        if (handler := self._handlers.get(type(message))) is None:
+            raise ProtocolError("A reply was sent as a request.")
+        return await handler(session, message, payload)
+
+
+def _device_key(seed: object) -> DeviceKey:
+    if not isinstance(seed, bytes) or len(seed) != ENTROPY_SIZE:
+        raise UsageError(f"A peer's key must be {ENTROPY_SIZE} bytes.", "Create one with secrets.token_bytes(32).")
+    return DeviceKey(seed)
+
+
+def _identity(key: DeviceKey, secret: object) -> SharedSecret:
+    material = secret.encode(errors="surrogatepass") if isinstance(secret, str) else secret
+    if not isinstance(material, bytes) or len(material) < SECRET_SIZE_MIN:
+        raise UsageError(
+            f"The secret must have at least {SECRET_SIZE_MIN} random characters or bytes.",
+            "Create one with secrets.token_urlsafe().",
+        )
+    return SharedSecret(key, derive(material, Label.PEER_NETWORK), derive(material, Label.PEER_SECRET))
+
+
+def _addresses(given: Any, table: TransportTable) -> tuple[str, ...]:
+    urls = list(given) if isinstance(given, Iterable) and not isinstance(given, str) else [given]
+    if len(urls) > PEERS_MAX or not all(isinstance(url, str) for url in urls):
+        raise UsageError(f"Addresses must be a list of at most {PEERS_MAX} URLs, such as tcp://host:port.")
+    return tuple(dict.fromkeys(parse_url(url, table).scheme + url[url.index(":") :] for url in urls))
