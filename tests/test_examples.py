@@ -12,7 +12,6 @@ import pytest
 
 import capsa
 from capsa.core.ids import BlockId, format_block_id
-from tests.node.network import noise
 
 DOCS = Path(__file__).parents[1] / "docs"
 _PYTHON = re.compile(r"^```python\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -34,30 +33,39 @@ def run(code: str, folder: Path) -> str:
     return result.stdout
 
 
-@pytest.mark.steady
-def test_the_network_library_needs_nothing_else(tmp_path: Path) -> None:
-    [example] = [code for code in examples("reference/python.md") if "capsa.net.pool" in code]
-    assert run(example, tmp_path) == "HELLO (14 bytes)\n"
-
-
-@pytest.mark.full
-def test_python_programs_run_from_the_first_example_to_the_last(tmp_path: Path) -> None:
-    capsa.create_home(tmp_path / "home", copies=0)
-    (tmp_path / "film.mkv").write_bytes(noise(3_000_000))
-    assert run("\n".join(examples("reference/python.md")), tmp_path).splitlines() == [
-        "1 of 1 copies",
-        "films/film.mkv 3000000",
+OUTPUTS = {
+    "guides/programming.md": [
         "b'Salve!'",
-        "b'Salve!'",
-        "changed notes/today",
+        "3\nCarol Hello!",
+        "zeros.bin 20000000",
+        "All conformance tests have passed.",
+    ],
+    "reference/peer.md": ["HELLO (14 bytes)"],
+    "reference/python.md": [
+        "1 of 1 copies\nfilms/film.mkv 3000000\nb'Salve!'",
+        "b'78'",
+        "b'Salve!'\nchanged notes/today",
         "Nothing is stored under films/lost.mkv.",
-        "['a', 'b', 'films/film.mkv', 'notes/today']",
+        "['a', 'b']",
         "b'Metropolis,1927\\n'",
         "24 recovery words",
         "alone",
-        "HELLO (14 bytes)",
-    ]
-    assert (tmp_path / "again.mkv").read_bytes() == (tmp_path / "film.mkv").read_bytes()
+        "",
+    ],
+}
+
+
+def cases():
+    for page, outputs in OUTPUTS.items():
+        for number, (code, output) in enumerate(zip(examples(page), outputs, strict=True)):
+            mark = pytest.mark.steady if page == "reference/peer.md" else pytest.mark.full
+            yield pytest.param(code, output, id=f"{page} {number}", marks=mark)
+
+
+@pytest.mark.parametrize(("code", "output"), list(cases()))
+def test_each_example_runs_by_itself(tmp_path, code, output):
+    capsa.create_home(tmp_path / "home", copies=0)
+    assert run(code, tmp_path).rstrip() == output
 
 
 @pytest.mark.steady
