@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 PUBLIC = {
-    "capsa": "AsyncClient Client __version__ create_home join recover run_node",
+    "capsa": "AsyncClient Client __version__ create_home join local_cluster recover run_node",
     "capsa.__main__": "main",
     "capsa.api": """
         BucketUsage CopyPolicy Router
@@ -26,6 +26,7 @@ PUBLIC = {
         Backup Backups OtherTarget Restoration Resumption
         ArchiveArguments BackupArguments BackupSummary RestoreArguments RestoreSummary
         AddedTarget BucketArguments ImportedTarget Target TargetUpdate
+        LocalCluster local_cluster
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

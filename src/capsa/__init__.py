@@ -13,10 +13,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from capsa.api import AsyncClient, Client, create_home, join, recover, run_node
+    from capsa.api import AsyncClient, Client, create_home, join, local_cluster, recover, run_node
     from capsa.version import __version__
 
-__all__ = ["AsyncClient", "Client", "__version__", "create_home", "join", "recover", "run_node"]
+__all__ = ["AsyncClient", "Client", "__version__", "create_home", "join", "local_cluster", "recover", "run_node"]
 
 
 def __getattr__(name: str) -> object:

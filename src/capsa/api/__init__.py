@@ -5,6 +5,7 @@ Use it from here, or as `capsa.Client` and so on:
 - `Client`, and `AsyncClient` for asyncio: files, versions, the bin, copies, members
 - `create_home`, `join`, `recover`: a home to begin with
 - `run_node`: the home's node, within a program
+- `local_cluster`: several nodes on this computer, for tests
 
 A method of a client calls one function of these packages, and so does a command.
 
@@ -23,6 +24,7 @@ A method of a client calls one function of these packages, and so does a command
 | make and find small pictures of photos | `thumbnails` |
 | verify, repair, offload, evict, leave | `copies` |
 | keep a copy on a disk or in a bucket | `targets` |
+| run several nodes on this computer | `cluster` |
 | try a recovery | `drill` |
 | status, metrics, `doctor` | `health` |
 | list, invite and revoke members | `members` |
@@ -40,6 +42,7 @@ if TYPE_CHECKING:
     from capsa.api.backup.order import BackupSummary
     from capsa.api.backup.target_bins import EmptiedTargetBin
     from capsa.api.blocking_client import Client
+    from capsa.api.cluster.temporary import LocalCluster, local_cluster
     from capsa.api.copies.compaction import Compaction
     from capsa.api.copies.departure import Departure
     from capsa.api.copies.holders import Holder, Holders
@@ -159,6 +162,7 @@ __all__ = [
     "Kit",
     "LastCopies",
     "Listing",
+    "LocalCluster",
     "Loss",
     "Member",
     "MemberDevice",
@@ -200,6 +204,7 @@ __all__ = [
     "WatchedFolder",
     "create_home",
     "join",
+    "local_cluster",
     "recover",
     "run_node",
 ]
@@ -225,6 +230,7 @@ _PLACES: Final = (
     "search.usage",
     "drill.run",
     "copies.compaction",
+    "cluster.temporary",
 )
 
 

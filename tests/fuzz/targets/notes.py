@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.cluster.layout import parse_manifest
 from capsa.core.drill import SEED_SIZE, Drill, DrillHistory, Miss, Outcome, pack_proven, unpack_proven
 from capsa.core.encoding import decode, encode
 from capsa.core.health.backups import check_drills
@@ -69,7 +70,13 @@ def _days(data: bytes) -> None:
     assert (days := bin_days_of([name])) is None or bin_feature(days) == name
 
 
+def _manifest(data: bytes) -> None:
+    """No name of a node leads out of the cluster's folder."""
+    assert (manifest := parse_manifest(data)) is None or all(name.isalnum() for name in manifest.nodes)
+
+
 TARGETS: Final = [
+    Target("manifest of a cluster", _manifest, lambda: [b'{"format":1,"nodes":["1","ann"],"owns_folder":true}'], 500),
     Target("watch for mass changes", _watch, lambda: [vectors_of("way_back")["changes"].encode()], 1_000),
     Target("days of a bin", _days, lambda: [name.encode() for name in vectors_of("way_back")["features"]], 500),
     Target("history of drills", _history, _histories, 2_000),

@@ -10,7 +10,7 @@ import getpass
 import os
 import shutil
 import socket
-from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
@@ -88,13 +88,30 @@ def create_home(
 def found_network(root: Path, *, name: str, passphrase: str | None, copies: int) -> NewHome:
     """Do what `create_home` does, for a frontend: the recovery words count as not shown until `note_words_shown`."""
     check_is_free(root)
-    new, random = _Newcomer.make(name, passphrase), SystemEntropy()
+    new = _Newcomer.make(name, passphrase)
+    return new.result(_found(new, {root: new}, copies)[0])
+
+
+def found_with_computers(roots: Mapping[str, Path], *, name: str, copies: int) -> None:
+    """Found a network whose one owner has these computers, by name. None of them knows of the others yet.
+
+    The keys have no passphrase, and the recovery words count as shown.
+    """
+    founder = _Newcomer.make(name, None)
+    computers = {root: _Newcomer.make(computer, None, entropy=founder.entropy) for computer, root in roots.items()}
+    _found(founder, computers, copies)
+
+
+def _found(founder: _Newcomer, computers: Mapping[Path, _Newcomer], copies: int) -> list[Home]:
+    random = SystemEntropy()
     founding = statements.found(
-        new.owner.signing, nonce=random.take(_NONCE_SIZE), created=new.created, name=new.name, copies=copies
+        founder.owner.signing, nonce=random.take(_NONCE_SIZE), created=founder.created, name=founder.name, copies=copies
     )
-    network = statements.network_id(founding)
-    credentials = Credentials((encode_signed(founding), new.certificate(network)), ())
-    return new.result(new.lay_out(root, network, random.take(_SECRET_SIZE), credentials))
+    network, secret = statements.network_id(founding), random.take(_SECRET_SIZE)
+    return [
+        new.lay_out(root, network, secret, Credentials((encode_signed(founding), new.certificate(network)), ()))
+        for root, new in computers.items()
+    ]
 
 
 def join(

@@ -1,29 +1,23 @@
-"""Real processes of capsa: nodes that run `up`, and commands beside them. The demo, tests and benchmarks use this."""
+"""Commands of capsa that run in real processes, beside a `NodeProcess`. The demo, tests and benchmarks use this."""
 
 from __future__ import annotations
 
 import json
-import os
 import subprocess
-import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from msgspec import Struct
 
+from capsa.api.cluster.processes import NodeProcess, child_environment, command
 from capsa.errors import CapsaError, DeadlineError
-from capsa.platform.pipes import Wakeable
-from capsa.platform.processes import start_detached
-from capsa.platform.signals import ask_to_stop
 
-READY_SECONDS: Final = 120.0
-STOP_SECONDS: Final = 60.0
+__all__ = ["COMMAND_SECONDS", "NodeProcess", "Outcome", "command", "run", "run_well"]
+
 COMMAND_SECONDS: Final = 300.0
-"""Only what hangs takes that long, on however busy a machine: a node that ends is noticed at once."""
-_LINE_MAX: Final = 64 * 1024
+"""Only a command that hangs takes that long, on however busy a machine."""
 
 
 class Outcome(Struct, frozen=True):
@@ -38,14 +32,6 @@ class Outcome(Struct, frozen=True):
     def last(self) -> dict[str, Any]:
         """Return the last document."""
         return self.documents[-1]
-
-
-def command(home: Path, *arguments: str, module: str = "capsa") -> list[str]:
-    """Return the arguments that run a command of this very capsa in a home, with JSON on stdout.
-
-    Another `module` is run in its place; it takes the same arguments.
-    """
-    return [sys.executable, "-m", module, "--home", str(home), "--json", *arguments]
 
 
 def run(
@@ -64,7 +50,7 @@ def run(
             capture_output=True,
             timeout=timeout,
             check=False,
-            env=_environment(environment),
+            env=child_environment(environment),
         )
     except subprocess.TimeoutExpired:
         raise DeadlineError(f"capsa {arguments[0]} took longer than {timeout:g} seconds.") from None
@@ -79,136 +65,3 @@ def run_well(home: Path, *arguments: str, stdin: bytes = b"", timeout: float = C
         said = " ".join(outcome.stderr.split()) or "it printed nothing"
         raise CapsaError(f"capsa {arguments[0]} exited with status {outcome.code}: {said}")
     return outcome
-
-
-class NodeProcess:
-    """A node that runs `up` in a process of its own. Its log goes to the file `log` beside the home."""
-
-    def __init__(
-        self, home: Path, *options: str, environment: Mapping[str, str] | None = None, module: str = "capsa"
-    ) -> None:
-        """Start it, or a `module` in its place; `wait_ready` waits for its first line."""
-        self.home = home
-        self.log = home.with_name(f"{home.name}.log")
-        self._ready: dict[str, Any] | None = None
-        with self.log.open("ab") as log:
-            # Detached: Ctrl-C at the terminal is for its parent, which then stops it in order.
-            self._process = start_detached(
-                command(home, "up", *options, module=module),
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=log,
-                env=_environment(environment),
-            )
-
-    @classmethod
-    def started(
-        cls, home: Path, *options: str, environment: Mapping[str, str] | None = None, module: str = "capsa"
-    ) -> Self:
-        """Start a node and wait until it is ready; one that fails is ended."""
-        node = cls(home, *options, environment=environment, module=module)
-        try:
-            node.wait_ready()
-        except BaseException:
-            node.kill()
-            raise
-        return node
-
-    def wait_ready(self, timeout: float = READY_SECONDS) -> Self:
-        """Read the line that says the node is ready; raises `CapsaError` if it ends or is silent instead."""
-        if self._ready is None:
-            first = json.loads(self._first_line(timeout))
-            if first.get("event") != "ready":
-                raise CapsaError(f"A node did not start: {first.get('error', {}).get('message', first)}")
-            self._ready = first
-        return self
-
-    def _first_line(self, timeout: float) -> bytes:
-        assert self._process.stdout is not None
-        give_up = time.monotonic() + timeout
-        line, output = b"", Wakeable(self._process.stdout.fileno())
-        while not line.endswith(b"\n"):
-            if not output.is_ready(max(0.0, give_up - time.monotonic())):
-                raise DeadlineError(f"A node was not ready within {timeout:g} seconds.", f"See {self.log}.")
-            piece = output.read(_LINE_MAX)
-            if not piece or len(line) > _LINE_MAX:
-                raise CapsaError("A node ended before it was ready.", f"See {self.log}.")
-            line += piece
-        return line
-
-    @property
-    def http(self) -> str | None:
-        """Return the address of its page."""
-        found = (self._ready or {}).get("http")
-        return None if found is None else str(found)
-
-    @property
-    def dav(self) -> str | None:
-        """Return where it answers WebDAV."""
-        found = (self._ready or {}).get("dav")
-        return None if found is None else str(found)
-
-    @property
-    def s3(self) -> str | None:
-        """Return where it answers S3."""
-        found = (self._ready or {}).get("s3")
-        return None if found is None else str(found)
-
-    @property
-    def pid(self) -> int:
-        """Return the process id."""
-        return self._process.pid
-
-    @property
-    def node(self) -> str:
-        """Return the node's id, once it is ready."""
-        return str(self._facts["node"])
-
-    @property
-    def listen(self) -> list[str]:
-        """Return the addresses it listens on, once it is ready."""
-        return list(self._facts["listen"])
-
-    @property
-    def running(self) -> bool:
-        """Return whether the process runs."""
-        return self._process.poll() is None
-
-    def stop(self) -> int:
-        """Ask it to stop, kill it if that takes too long, and return its exit code. A repeat does nothing."""
-        ask_to_stop(self._process)
-        try:
-            self._process.wait(STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            self.kill()
-        self._close()
-        return self._process.returncode
-
-    def kill(self) -> None:
-        """End it at once; a repeat does nothing."""
-        self._process.kill()
-        self._process.wait()
-        self._close()
-
-    @property
-    def _facts(self) -> dict[str, Any]:
-        assert self._ready is not None, "the node is not ready yet"
-        return self._ready
-
-    def _close(self) -> None:
-        if self._process.stdout is not None:
-            self._process.stdout.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.stop()
-
-
-def _environment(more: Mapping[str, str] | None) -> dict[str, str]:
-    """Return our environment without the variables that capsa reads, and with `more`."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("CAPSA_")}
-    return {**kept, "CAPSA_PASSPHRASE": "", **(more or {})}

@@ -1,0 +1,186 @@
+"""The files of a local cluster, and which of them may be deleted.
+
+    capsa-cluster.json   the names of the nodes
+    NAME/                a node's data directory, with the empty file `cluster-node` in it
+    NAME.log             that node's log
+
+Both `capsa-cluster.json` and `cluster-node` are created first and deleted last, so whatever an interrupted command
+leaves behind can be told from the user's own files.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+from msgspec.structs import replace
+
+from capsa.api.cluster.processes import log_of
+from capsa.api.home.folder import Home, default_home
+from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
+from capsa.platform.files import open_file
+from capsa.platform.locks import FOLDER_LOCK_FILE, lock_file
+from capsa.stores.ownership import create_file, make_folder, open_or_create, write_file
+
+NODES_DEFAULT: Final = 4
+NODES_MAX: Final = 16
+MANIFEST_FILE: Final = "capsa-cluster.json"
+_MARK_FILE: Final = "cluster-node"
+_LOCK_FILE: Final = "lock"
+_FORMAT: Final = 1
+_MANIFEST_SIZE_MAX: Final = 4096
+_ANOTHER_FOLDER: Final = "Choose another folder with --dir."
+
+
+class Manifest(Struct, frozen=True):
+    """The content of `capsa-cluster.json`."""
+
+    format: int
+    nodes: Annotated[
+        tuple[Annotated[str, Meta(pattern=r"\A[a-z0-9]{1,16}\Z")], ...], Meta(min_length=1, max_length=NODES_MAX)
+    ]
+    """The names of the nodes, which are also those of their data directories."""
+    owns_folder: bool
+    """Whether the folder was created for the cluster, and is therefore deleted with it."""
+    complete: bool = False
+    """False while the data directories are being created or deleted."""
+
+
+def default_folder() -> Path:
+    """Return the folder beside the default data directory; `UsageError` for a user without a home directory."""
+    with suppress(RuntimeError):
+        if (home := default_home()).is_absolute():
+            return home.with_name("capsa-cluster")
+    raise UsageError("This user has no home directory.", "Choose a folder for the cluster with --dir.")
+
+
+def numbered(nodes: int) -> tuple[str, ...]:
+    """Return the names "1", "2", … of this many nodes; `UsageError` if the number is out of range."""
+    if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
+        raise UsageError(f"A local cluster cannot have {nodes!r} nodes.", f"Give a number from 1 to {NODES_MAX}.")
+    return tuple(str(number) for number in range(1, nodes + 1))
+
+
+def check_place(folder: Path) -> None:
+    """Raise `RefusedError` if a folder is a file, a data directory, or inside a data directory."""
+    if os.path.lexists(folder) and not folder.is_dir():
+        raise RefusedError(f"{folder} is not a folder.", _ANOTHER_FOLDER)
+    real = folder.resolve()
+    for place in (real, *real.parents):
+        if Home.exists(place) and (place / "keys").is_dir():
+            raise RefusedError(f"A cluster cannot be inside the data directory {place}.", _ANOTHER_FOLDER)
+
+
+def parse_manifest(data: bytes) -> Manifest | None:
+    """Return the manifest in these bytes; None if it is damaged, or has another format."""
+    try:
+        manifest = msgspec.json.decode(data[:_MANIFEST_SIZE_MAX], type=Manifest)
+    except (ValueError, RecursionError):
+        return None
+    return manifest if manifest.format == _FORMAT and len(set(manifest.nodes)) == len(manifest.nodes) else None
+
+
+def read_manifest(folder: Path) -> Manifest | None:
+    """Return the manifest in a folder, or None without one; `HomeError` if it cannot be understood."""
+    path = folder / MANIFEST_FILE
+    try:
+        with os.fdopen(open_file(path), "rb") as file:
+            manifest = parse_manifest(file.read(_MANIFEST_SIZE_MAX))
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    if manifest is None:
+        raise HomeError(
+            f"{path} is damaged, or was written by a newer capsa.",
+            "Update capsa, or stop each node with 'capsa --home DIR stop' and delete the cluster's files by hand.",
+        )
+    return manifest
+
+
+def reserve(folder: Path, names: Sequence[str], *, owns_folder: bool) -> Manifest:
+    """Create an incomplete cluster, with an empty folder for each node; `RefusedError` if a name is taken."""
+    homes = [folder / name for name in names]
+    for path in (*homes, *map(log_of, homes)):
+        if os.path.lexists(path):
+            raise RefusedError(f"{path} already exists, and does not belong to a cluster.", _ANOTHER_FOLDER)
+    manifest = Manifest(_FORMAT, tuple(names), owns_folder)
+    write_manifest(folder, manifest)
+    for home in homes:
+        make_folder(home)
+        os.close(create_file(home / _MARK_FILE))
+        os.close(create_file(log_of(home)))
+    return manifest
+
+
+def write_manifest(folder: Path, manifest: Manifest) -> None:
+    """Replace the manifest atomically."""
+    write_file(folder / MANIFEST_FILE, msgspec.json.encode(manifest))
+
+
+def is_cluster_home(home: Path) -> bool:
+    """Whether `reserve` created this folder. The user may have put something else in its place since."""
+    return not home.is_symlink() and (home / _MARK_FILE).exists()
+
+
+def open_home(home: Path) -> Home | None:
+    """Return the data directory of a node; None if it was deleted, damaged or replaced."""
+    try:
+        return Home.open(home) if is_cluster_home(home) else None
+    except HomeError:
+        return None
+
+
+def delete_nodes(folder: Path, manifest: Manifest) -> None:
+    """Delete the data directories, the logs and the manifest; `HomeInUseError` if a program uses a data directory."""
+    homes = [folder / name for name in manifest.nodes]
+    own = [home for home in homes if is_cluster_home(home)]
+    with ExitStack() as locks:
+        # A node that is just starting waits for its lock, and then finds no keys.
+        for home in own:
+            _lock_home(home, locks)
+        write_manifest(folder, replace(manifest, complete=False))
+        for home in own:
+            _empty(home, keep=(_MARK_FILE, _LOCK_FILE))  # Windows cannot delete an open file
+    for home in own:
+        _empty(home, keep=(_MARK_FILE,))
+        (home / _MARK_FILE).unlink()
+    for home in homes:
+        with suppress(OSError):  # it is missing, or it is the user's
+            home.rmdir()
+        log_of(home).unlink(missing_ok=True)
+    (folder / MANIFEST_FILE).unlink()
+
+
+def delete_if_empty(folder: Path) -> None:
+    """Delete a cluster's folder, unless the user has put files into it."""
+    with suppress(OSError):
+        if [path.name for path in folder.iterdir()] == [FOLDER_LOCK_FILE]:
+            (folder / FOLDER_LOCK_FILE).unlink()
+        folder.rmdir()
+
+
+def _lock_home(home: Path, locks: ExitStack) -> None:
+    """Take the lock of a data directory, which may be too damaged to be opened."""
+    descriptor = open_or_create(home / _LOCK_FILE)
+    locks.callback(os.close, descriptor)
+    try:
+        lock_file(descriptor)
+    except BlockingIOError:
+        raise HomeInUseError(
+            f"A program still uses {home}, so nothing was deleted.", "End that program, then try again."
+        ) from None
+
+
+def _empty(folder: Path, keep: Sequence[str]) -> None:
+    for path in folder.iterdir():
+        if path.name in keep:
+            continue
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()

@@ -1,0 +1,23 @@
+"""A process that removes a temporary cluster if its program is killed, which it notices by the end of its stdin."""
+
+from __future__ import annotations
+
+import sys
+
+
+def main(folder: str) -> None:
+    """Wait for the end of stdin, and then stop and delete the cluster."""
+    sys.stdin.buffer.read()
+    # Imported only now, because a program that ends in order kills this process while it waits.
+    import asyncio
+    import shutil
+    from pathlib import Path
+
+    from capsa.api.cluster.control import Cluster
+
+    asyncio.run(Cluster(Path(folder)).remove())
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
