@@ -9,7 +9,6 @@ import sys
 import pytest
 
 from capsa.platform.shell import (
-    clean_up_commands,
     quote_all,
     quote_for_windows,
     quoting_hint,
@@ -41,17 +40,6 @@ def test_a_pasted_command_gets_its_words(tmp_path):
     words = ["My Documents", "Ann's", "a&b", "D:\\Photos", "D:\\My Photos\\", ""]
     command = quote_all([sys.executable, str(script), *words])
     assert json.loads(subprocess.run(command, shell=True, stdout=subprocess.PIPE, check=True).stdout) == words
-
-
-@pytest.mark.steady
-def test_the_commands_to_clean_up_end_a_process_and_remove_a_folder(tmp_path):
-    (folder := tmp_path / "my demo").mkdir()
-    (folder / "file").touch()
-    with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as process:
-        for command in clean_up_commands([process.pid], str(folder)):
-            subprocess.run(command, shell=True, check=True)
-        process.wait(120)
-    assert not folder.exists()
 
 
 def test_a_leading_tilde_is_expanded_only_where_no_shell_does_it():

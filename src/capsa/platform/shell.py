@@ -63,11 +63,3 @@ def quoting_hint(words: Iterable[str], system: str = sys.platform) -> str:
     if system == "win32" and any(map(_ESCAPED_QUOTE.fullmatch, words)):
         return "If a path in quotation marks ends with a backslash, leave that backslash out, or type it twice."
     return ""
-
-
-def clean_up_commands(pids: Iterable[int], folder: str) -> list[str]:
-    """Return the commands that end processes, and then remove a folder with all its contents."""
-    if sys.platform == "win32":
-        return [f"taskkill /F {' '.join(f'/PID {pid}' for pid in pids)}", f"cmd /c rmdir /s /q {quote(folder)}"]
-    else:
-        return [f"kill {' '.join(map(str, pids))} && rm -r {quote(folder)}"]

@@ -1,14 +1,16 @@
-"""Which home a command works with."""
+"""Which home a command works with, and how to type a command for another one."""
 
 from __future__ import annotations
 
 import os
+import sys
 from argparse import Namespace
 from pathlib import Path
 
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import HomeError, UsageError
 from capsa.faces.cli.options import expanded
+from capsa.platform.shell import quote_all
 
 
 def home_root(options: Namespace) -> Path:
@@ -37,6 +39,18 @@ def usual_home() -> Path | None:
     """Return the home that `CAPSA_HOME` names; None without one."""
     named = os.environ.get("CAPSA_HOME")
     return _expanded(named) if named else None
+
+
+def command_line(*arguments: str) -> str:
+    """Return what to type to run this very capsa with these arguments, from any folder."""
+    import shutil  # here, since every command loads this module
+
+    program = Path(sys.executable if getattr(sys, "frozen", False) else sys.argv[0])
+    if program.stem != "capsa":
+        return quote_all([sys.executable, "-m", "capsa", *arguments])
+    in_path = shutil.which("capsa")
+    is_in_path = in_path is not None and Path(in_path).resolve().with_suffix("") == program.resolve().with_suffix("")
+    return quote_all(["capsa" if is_in_path else str(program.absolute()), *arguments])
 
 
 def _expanded(typed: str) -> Path:

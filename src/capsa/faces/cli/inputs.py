@@ -17,7 +17,7 @@ _READ_WHERE_STDIN: Final = (
     "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
 )
 """Options and arguments that read stdin where they are `-`."""
-_KEYS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude")
+_KEYS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")
 _STORED: Final = ("what", "key", "keys", "prefix", "sources", "target")
 _NEW_KEYS: Final = ("put", "backup")
 """Options and arguments that are keys, or patterns for them."""

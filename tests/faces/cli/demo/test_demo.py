@@ -69,6 +69,20 @@ def test_an_interrupted_demo_cleans_up_after_itself(stage: Path, number: signal.
 
 
 @pytest.mark.full
+def test_a_kept_demo_is_healthy_and_its_printed_commands_work(stage: Path) -> None:
+    words = [word for word in DEMO if word != "--json"]
+    printed = subprocess.check_output([*words, "--keep"], text=True, env={**os.environ, "TMPDIR": str(stage)})
+    *commands, remove = [line for line in printed.splitlines() if str(stage) in line]
+    try:
+        stored, fetched, status = (subprocess.check_output(line, shell=True, text=True) for line in commands)
+    finally:
+        subprocess.run(f"{remove} --yes", shell=True, check=True)
+    assert ", 3 remote copies" in stored and fetched == "Salve\n" and "5 of 5 nodes running" in status
+    assert list(stage.iterdir()) == []
+    assert processes_in(stage) == []
+
+
+@pytest.mark.full
 def test_a_file_of_ones_own_must_be_there(stage: Path) -> None:
     for path, code in ((stage / "nothing", 3), (stage, 2)):
         words = [sys.executable, "-m", "capsa", "demo", "--file", str(path)]

@@ -26,6 +26,7 @@ PURPOSES: Final = {
         "join": "join a network with an invite",
         "target": "manage backup targets: disks, network shares and S3 buckets",
         "resume": "restore a lost computer's folders, and resume their backups",
+        "cluster": "run several nodes on this computer, to try capsa or test a program",
         "demo": "run a one-minute demonstration network on this computer",
     },
     "files": {

@@ -5,28 +5,34 @@ from __future__ import annotations
 import shutil
 import signal
 import sys
-import tempfile
 import textwrap
 import time
 from argparse import ArgumentParser, Namespace
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from types import FrameType
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from capsa.api import Client, create_home, join
+from capsa.api.cluster.control import Cluster
+from capsa.api.cluster.layout import reserve, write_manifest
+from capsa.api.cluster.temporary import temporary_cluster
+from capsa.api.home.create import run_in_thread
+from capsa.api.home.settings import HomeSettings, write_settings
 from capsa.core.text.quantities import parse_size, show_size
-from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, UnreachableError, UsageError
+from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, UsageError
 from capsa.faces.cli.demo.monitor import Monitor
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.faces.cli.demo.processes import run_well
 from capsa.faces.cli.demo.sample_file import bytes_of_store, digest_of, is_found_in, make_film, pieces_of
 from capsa.faces.cli.drawing.terminal import Terminal
 from capsa.faces.cli.exits import InterruptError
+from capsa.faces.cli.homes import command_line
 from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import Screen, is_terminal
-from capsa.platform.shell import clean_up_commands, quote
 from capsa.platform.signals import stop_signals
 
 EXAMPLES: Final = (
@@ -36,12 +42,11 @@ EXAMPLES: Final = (
 _NAMES: Final = ("ann", "ben", "cleo", "dan", "eve")
 _DISK_FACTOR: Final = 8
 """The file, four copies of its blocks, the fetched file, and some reserve."""
-_MEETING_SECONDS: Final = 20.0
-_POLL_SECONDS: Final = 0.2
 _BESIDES_BLOCKS: Final = 256 * 1024 * 1024
 _FILE_SIZE_MIN: Final = 4096
 _COLUMNS: Final = 79
-_PROGRAM: Final = "capsa"
+_FILM: Final = "film.mkv"
+_FETCHED: Final = "fetched"
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -54,12 +59,13 @@ def main(options: Namespace, screen: Screen) -> None:
     """Run the demo. However it ends, no process and no file of it is left, unless `--keep` was given."""
     size = _size_of(Path(options.file)) if options.file else parse_size(options.size)
     try:
-        with _interruptible(), _workspace(keep=options.keep) as (folder, nodes):
+        with _interruptible(), _workspace(keep=options.keep) as cluster:
+            folder = cluster.folder
             _check_space(folder, size)
             monitor = Monitor(_terminal(screen), size)
-            steps = _Steps(folder, nodes, screen, monitor)
+            steps = _Steps(cluster, screen, monitor)
             with monitor.drawn():
-                source = Path(options.file).absolute() if options.file else steps.make(folder / "film.mkv", size)
+                source = Path(options.file).absolute() if options.file else steps.make(folder / _FILM, size)
                 steps.run(source)
             steps.sum_up(source, keep=options.keep)
     except KeyboardInterrupt:
@@ -87,35 +93,28 @@ def _interruptible() -> Iterator[None]:
 
 
 @contextmanager
-def _workspace(*, keep: bool) -> Iterator[tuple[Path, list[NodeProcess]]]:
-    """Yield a temporary folder and a list for its nodes. Remove both at the end, unless all went well with `keep`."""
-    folder = Path(tempfile.mkdtemp(prefix="capsa-demo-"))
-    nodes: list[NodeProcess] = []
-    kept = False
-    try:
-        yield folder, nodes
-        kept = keep
-    finally:
-        if not kept:
+def _workspace(*, keep: bool) -> Iterator[Cluster]:
+    """Yield a `temporary_cluster` whose removal no signal interrupts."""
+    with temporary_cluster("capsa-demo-", keep=keep) as cluster:
+        try:
+            yield cluster
+        finally:
             for number in stop_signals():
-                signal.signal(number, signal.SIG_IGN)  # one that came now would leave the rest of the files behind
-            for node in nodes:
-                node.kill()
-            shutil.rmtree(folder)
+                signal.signal(number, signal.SIG_IGN)
 
 
 class _Steps:
     """The steps of the demo, printed as they are done and summed up at the end."""
 
-    def __init__(self, folder: Path, nodes: list[NodeProcess], screen: Screen, monitor: Monitor) -> None:
-        self._folder = folder
-        self._nodes = nodes
+    def __init__(self, cluster: Cluster, screen: Screen, monitor: Monitor) -> None:
+        self._cluster = cluster
+        self._folder = cluster.folder
+        self._manifest = reserve(cluster.folder, _NAMES, owns_folder=True)
         self._screen = screen
         self._monitor = monitor
         self._began = time.monotonic()
         self._last = self._began
         self._steps: list[dict[str, Any]] = []
-        self._by_name: dict[str, NodeProcess] = {}
 
     def _done(self, name: str, text: str, **facts: object) -> None:
         """Print what has just been done, and how long it took."""
@@ -145,43 +144,39 @@ class _Steps:
     def _home(self, name: str) -> Path:
         return self._folder / name
 
-    def _start(self, name: str, capacity: int) -> NodeProcess:
-        node = NodeProcess(self._home(name), "--listen", "tcp://127.0.0.1:0", "--capacity", str(capacity))
-        self._nodes.append(node)
-        self._by_name[name] = node
-        node.wait_ready()
-        self._monitor.add(name.title(), node.home)
-        return node
+    def _start(self, names: Sequence[str]) -> None:
+        run_in_thread(self._cluster.start(names))
+        for name in names:
+            self._monitor.add(name.title(), self._home(name))
+
+    def _configure(self, name: str, capacity: int) -> None:
+        write_settings(self._home(name), HomeSettings(capacity=capacity))
 
     def _found(self, size: int) -> None:
         capacity = 2 * size + _BESIDES_BLOCKS
         first = _NAMES[0]
         create_home(self._home(first), name=first.title())
-        self._start(first, capacity)
+        self._configure(first, capacity)
+        self._start([first])
         self._done("found", f"{first.title()} founds a network and starts a node")
 
         def let_in(name: str) -> None:
             with Client(self._home(first)) as client:
                 join(client.invite().invite, self._home(name), name=name.title())
-            self._start(name, 0 if name == _NAMES[-1] else capacity)
+            self._configure(name, 0 if name == _NAMES[-1] else capacity)
 
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(let_in, _NAMES[1:]))
+        write_manifest(self._folder, replace(self._manifest, complete=True))
         others = ", ".join(name.title() for name in _NAMES[1:-1])
         self._done(
             "join",
-            f"{others} and {_NAMES[-1].title()} join by invite and start their nodes; Eve's stores nothing for others",
+            f"{others} and {_NAMES[-1].title()} join by invite; Eve's node will store nothing for others",
         )
 
     def _meet(self) -> None:
-        give_up = time.monotonic() + _MEETING_SECONDS
-        for name in _NAMES:
-            with Client(self._home(name)) as client:
-                while (alive := sum(peer.state == "alive" for peer in client.peers())) < len(_NAMES):
-                    if time.monotonic() > give_up:
-                        raise UnreachableError(f"{name.title()}'s node found only {alive} of {len(_NAMES)} nodes.")
-                    time.sleep(_POLL_SECONDS)
-        self._done("meet", f"each of the {len(_NAMES)} nodes knows all others")
+        self._start(_NAMES[1:])
+        self._done("meet", f"they start their nodes, and each of the {len(_NAMES)} nodes finds all others by gossip")
 
     def _put(self, source: Path) -> dict[str, Any]:
         outcome = run_well(self._home(_NAMES[0]), "put", str(source))
@@ -200,7 +195,7 @@ class _Steps:
     def _locate(self, key: str) -> list[str]:
         """Show how many blocks each node has, and return the names of those that have some, without Ann."""
         info = run_well(self._home(_NAMES[0]), "info", key).last
-        held = {name: info["holders"].get(node.node, 0) for name, node in self._by_name.items()}
+        held = {node.name: info["holders"].get(node.node, 0) for node in run_in_thread(self._cluster.nodes())}
         listed = ", ".join(f"{name.title()} {count}" for name, count in held.items())
         self._done(
             "locate",
@@ -228,7 +223,7 @@ class _Steps:
     def _kill(self, holders: list[str]) -> None:
         victims = [_NAMES[0], *holders[:1]]
         for name in victims:
-            self._by_name[name].kill()
+            self._cluster.kill(name)
             self._monitor.mark_killed(name.title())
         self._done(
             "kill",
@@ -237,7 +232,7 @@ class _Steps:
         )
 
     def _fetch(self, stored: dict[str, Any], source: Path) -> None:
-        target = self._folder / "fetched"
+        target = self._folder / _FETCHED
         outcome = run_well(
             self._home(_NAMES[-1]), "get", "--cap-file", "-", "-o", str(target), stdin=stored["cap"].encode()
         )
@@ -259,13 +254,15 @@ class _Steps:
         """Print the summary, and with `keep` how to use the network."""
         seconds = round(time.monotonic() - self._began, 1)
         speeds = {step["step"]: step["bytes_per_second"] for step in self._steps if "bytes_per_second" in step}
-        alive = [name for name, node in self._by_name.items() if node.running]
-        homes = {name: str(self._home(name)) for name in alive} if keep else {}
+        size = _size_of(source)
+        if keep:
+            self._prepare_for_use()
+        homes = {name: str(self._home(name)) for name in _NAMES} if keep else {}
         self._screen.document({"steps": self._steps, "seconds": seconds, "bytes_per_second": speeds, "homes": homes})
         self._screen.result("")
         self._screen.result(
             _wrapped(
-                f"Done in {seconds} s: {show_size(_size_of(source))} stored at {show_size(speeds['put'])}/s, in four "
+                f"Done in {seconds} s: {show_size(size)} stored at {show_size(speeds['put'])}/s, in four "
                 f"copies, and fetched at {show_size(speeds['get'])}/s after two of five nodes were lost.",
                 indent="",
             )
@@ -273,22 +270,21 @@ class _Steps:
         if keep:
             self._explain_use(homes)
 
+    def _prepare_for_use(self) -> None:
+        """Start the killed nodes again, and delete the files that `capsa cluster remove` would take for the user's."""
+        run_in_thread(self._cluster.start())
+        for name in (_FILM, _FETCHED):
+            (self._folder / name).unlink(missing_ok=True)
+
     def _explain_use(self, homes: dict[str, str]) -> None:
-        say = self._screen.result
-        say("\nThe network is still running. To use it:")
-        for name, home in homes.items():
-            say(f"\n  # {name.title()}, process {self._by_name[name].pid}")
-            say(f"  {_own_command()} --home {quote(home)} status")
-        commands = clean_up_commands([node.pid for node in self._nodes if node.running], str(self._folder))
-        say("\n  ".join(["\nTo stop it:\n", *commands]))
-
-
-def _own_command() -> str:
-    """Return what to type to run this very capsa from any folder."""
-    program = Path(sys.argv[0])
-    if program.name == _PROGRAM:
-        return quote(str(program.absolute()))
-    return f"{quote(sys.executable)} -m {_PROGRAM}"
+        say, folder = self._screen.result, str(self._folder)
+        ann, eve = (command_line("--home", homes[name]) for name in (_NAMES[0], _NAMES[-1]))
+        say("\nAll five nodes are running again. Each belongs to another member, so Eve needs")
+        say("a cap to read a file of Ann's. Try this next:")
+        say(f"  echo Salve | {ann} put - --as greeting")
+        say(f"  {ann} share greeting | {eve} get --cap-file - -o -")
+        say(f"  {command_line('cluster', 'status', 'greeting', '--dir', folder)}")
+        say(f"\nTo stop the nodes and delete their files:\n  {command_line('cluster', 'remove', '--dir', folder)}")
 
 
 def _wrapped(text: str, indent: str = "    ") -> str:
