@@ -43,7 +43,11 @@ def add_options(parser: ArgumentParser) -> None:
     actions = ("start", "stop", "status", "remove")
     parser.add_argument("action", choices=actions, metavar="ACTION", help=f"one of: {', '.join(actions)}")
     parser.add_argument(
-        "subjects", nargs="*", metavar="NODE", help="nodes to start or stop (default: all); for status, a stored path"
+        "subjects",
+        nargs="*",
+        default=[],
+        metavar="NODE",
+        help="nodes to start or stop (default: all); for status, a stored path",
     )
     parser.add_argument(
         "--nodes", metavar="N", help=f"number of nodes of a new cluster, up to {NODES_MAX} (default: {NODES_DEFAULT})"
