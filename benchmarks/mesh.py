@@ -123,9 +123,8 @@ async def _compare(
             cpus[name].append(await contender.far_cpu() + time.process_time() - cpu)
     rates = {name: amount / statistics.median(seconds) for name, seconds in walls.items()}
     for name, rate in rates.items():
-        print(
-            f"{name:5}{rate:8,.0f} {unit}/s, {rate / rates['TLS']:.2f} of TLS, {statistics.median(cpus[name]):.2f} CPU-s"
-        )
+        cpu = statistics.median(cpus[name])
+        print(f"{name:5}{rate:8,.0f} {unit}/s, {rate / rates['TLS']:.2f} of TLS, {cpu:.2f} CPU-s")
 
 
 async def _measure(options: argparse.Namespace, port: int, addresses: list[str], tls: TlsFiles) -> None:

@@ -17,6 +17,7 @@ from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
 from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.keys import Label
 from capsa.core.members.secrets import SECRET_MESSAGES
+from capsa.core.mesh.messages import MESH_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Message
 from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.peers.rumours import PROBE_MESSAGES
@@ -33,14 +34,16 @@ from capsa.stores.tables import schema
 ROOT = Path(__file__).parents[1]
 PROTOCOL = ROOT / "docs" / "design" / "protocol.md"
 CONTROL_SOCKET = ROOT / "docs" / "design" / "control-socket.md"
+PEERS = ROOT / "docs" / "design" / "peers.md"
 PAGES = [
     *(ROOT / name for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "benchmarks/README.md")),
+    ROOT / "examples" / "README.md",
     *sorted((ROOT / "docs").rglob("*.md")),
 ]
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
 """Options that the page on the command line explains once, for all commands."""
 NODE_MESSAGES = {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES}
-MESSAGES = sorted({*NODE_MESSAGES, *COMMAND_MESSAGES}, key=lambda message: message.code)
+MESSAGES = sorted({*NODE_MESSAGES, *COMMAND_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
@@ -105,7 +108,8 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
-    text = (PROTOCOL if message in NODE_MESSAGES else CONTROL_SOCKET).read_text("utf-8")
+    page = PROTOCOL if message in NODE_MESSAGES else PEERS if message in MESH_MESSAGES else CONTROL_SOCKET
+    text = page.read_text("utf-8")
     _, row, fields = text.partition(f"\n| {message.code} | `{message.__name__}` |")
     assert row
     told = _FIELD.findall(_without_brackets(fields.partition("|")[0]))

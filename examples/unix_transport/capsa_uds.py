@@ -17,7 +17,7 @@ class UnixSocketTransport:
         try:
             with ExitStack() as resources:
                 # asyncio replaces an existing socket file. That is right after a crash, but not while it is in use.
-                lock = resources.enter_context(Path(f"{path}.lock").open("a"))
+                lock = resources.enter_context(Path(f"{path}.lock").open("a"))  # noqa: ASYNC230 - a local file
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 server = await loop.create_unix_server(lambda: StreamConnection(accept(), lambda _: address), path)
                 resources.callback(path.unlink, missing_ok=True)

@@ -111,9 +111,10 @@ def test_an_address_that_other_nodes_could_not_parse_is_refused(address):
 async def test_a_node_keeps_its_other_addresses(home, install, source, caplog):
     if source:
         install("memory", source)
-    (home / SETTINGS_FILE).write_text(f'listen = ["memory://here", "{TCP}"]')
+    (home / SETTINGS_FILE).write_text(f'listen = ["memory://here", "{TCP}"]\nadvertise = ["tpc://a:1"]')
     assert [one.partition(":")[0] for one in await listen_as_node(home)] == ["tcp"]
     assert "does not listen on memory://here" in caplog.text
+    assert "the settings name tpc://a:1" in caplog.text
     with pytest.raises(UsageError, match="memory://"):
         await listen_as_node(home, listen=["memory://here"])
 

@@ -257,7 +257,7 @@ class Pool(Server):
 
     async def redial(self, node: NodeId, addresses: Sequence[str], former: Sequence[str] = ()) -> Session:
         """Open a session as `dial`, by what answers first; it replaces one. `former` ones are tried last."""
-        known = [one for one in (*addresses, *former) if one.partition(":")[0] in self._transports]
+        known = [one for one in (*addresses, *former) if self.can_dial(one)]
         ordered = order_addresses(known or addresses, worked=self._worked.last(node), former=former)
         if not ordered:
             raise UnreachableError("No address of the node is known.")
@@ -280,6 +280,10 @@ class Pool(Server):
             if self._dials.get(node) is dial:
                 del self._dials[node]
             fail(dial, LostConnectionError("This node is stopping."))  # has no effect after one of the above
+
+    def can_dial(self, address: str) -> bool:
+        """Whether there is a transport for the scheme of an address."""
+        return address.partition(":")[0] in self._transports
 
     def _transport(self, address: str) -> Transport:
         scheme = address.partition(":")[0]

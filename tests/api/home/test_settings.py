@@ -112,7 +112,7 @@ def test_a_file_is_read_however_an_editor_saved_it(tmp_path: Path, encoding: str
         ("scrub = 1.5", "30d"),
         ("tls_certificate = true", "cert.pem"),
         ("tls_key = ''", "key.pem"),
-        ("listen = ['udp://a:1']", "tcp://host:port"),
+        ("listen = ['unix://a:1']", "tcp://host:port"),
         ("listen = ['none', 'tcp://a:1']", "Leave out"),
         ("advertise = ['tcp://0.0.0.0:4747']", "home.example.net"),
         ("advertise = ['tcp://a:0']", "home.example.net"),

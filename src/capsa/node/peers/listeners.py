@@ -96,6 +96,9 @@ class Listeners(Component):
             if not self._listeners:
                 raise failure
             _log.warning("this node does not listen on %s: %s %s", address, failure.message, failure.hint)
+        for address in (*(self._config.advertise or ()), *self._config.named):
+            if not self._pool.can_dial(address):
+                _log.warning("the settings name %s, but this node has no transport for that scheme", address)
 
     async def _listen(self, address: str) -> Listener:
         url = urlsplit(address)
