@@ -36,7 +36,7 @@ def run(code: str, folder: Path) -> str:
 OUTPUTS = {
     "guides/programming.md": [
         "b'Salve!'",
-        "3\nCarol Hello!",
+        "Bob has joined\nAlice has joined\n3\nCarol Hello!",
         "zeros.bin 20000000",
         "All conformance tests have passed.",
     ],

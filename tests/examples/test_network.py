@@ -76,10 +76,23 @@ def test_two_nodes_exchange_a_file(tmp_path, with_plugin, bens):
         nodes.callback(with_plugin.up(ann, *second, listen=f"uds://{Path(sockets, 'ann')}").stop)
         (invite := tmp_path / "invite").write_text(with_plugin.ask(ann, "invite")["invite"])
         other.ask(ben, "join", "--no-passphrase", "--invite-file", invite)
-        other.ask(ben, "put", film)
-        other.ask(ben, "verify")
+        other.ask(ben, "put", film)  # it fails unless Ann gets a copy
         nodes.callback(other.up(ben, listen="none" if second else f"uds://{Path(sockets, 'ben')}").stop)
         film.write_bytes(os.urandom(3_000_000))
         with_plugin.ask(ann, "put", film, "--copies", "0")
         other.ask(ben, "get", with_plugin.ask(ann, "share", "film")["cap"], "-o", tmp_path / "out")
     assert (tmp_path / "out").read_bytes() == film.read_bytes()
+
+
+@pytest.mark.big
+def test_join_and_doctor_name_a_missing_plugin(tmp_path, with_plugin):
+    ann, ben, invite = tmp_path / "ann", tmp_path / "ben", tmp_path / "invite"
+    with_plugin.ask(ann, "init", "--no-passphrase")
+    with tempfile.TemporaryDirectory() as sockets, with_plugin.up(ann, listen=f"uds://{sockets}/ann"):
+        invite.write_text(with_plugin.ask(ann, "invite")["invite"])
+        assert "need a plug-in" in TODAY.run(ben, "join", "--no-passphrase", "--invite-file", invite).stderr
+        with_plugin.up(ben).stop()
+        with_plugin.run(ben, "put", invite)
+        for home in (ann, ben):
+            findings = str(TODAY.run(home, "doctor").documents)
+            assert "plug-in" in findings and "Another program" not in findings

@@ -15,7 +15,7 @@ from capsa.net import Peer
 from capsa.net.base import Refuser
 from capsa.net.transports.table import TransportTable
 from capsa.net.transports.tcp import TcpTransport
-from tests.net.memory_network import MemoryNetwork
+from tests.net.memory_network import MemoryConnection, MemoryNetwork
 from tests.net.mesh.cast import SECRET
 
 TCP = "tcp://127.0.0.1:0"
@@ -91,6 +91,20 @@ async def test_a_broken_plugin_names_its_fault(install, source, cause):
     install("memory", source)
     with pytest.raises(UsageError, match=cause):
         await TransportTable()["memory"].dial("memory://there", Refuser())
+
+
+@pytest.mark.parametrize("method", ["write", "close", "abort"])
+async def test_an_error_of_a_connection_leaves_the_other_transports_working(method, monkeypatch):
+    memory = MemoryNetwork()
+    async with (
+        Peer(SECRET, listen=[TCP, "memory://a"], transports=[memory]) as a,
+        Peer(SECRET, listen=[], bootstrap=a.addresses[0]) as b,
+    ):
+        async with Peer(SECRET, listen=[], bootstrap="memory://a", transports=[memory]):
+            await a.wait_for_peers(2)
+            monkeypatch.setattr(MemoryConnection, method, None)
+        await a.send(b.id, "still here")
+        assert (await anext(b.messages())).data == "still here"
 
 
 async def test_two_packages_with_one_scheme_are_both_named(install):

@@ -34,11 +34,20 @@ __all__ = [
     "TlsFiles",
     "Transport",
 ]
+_MODULES = {
+    "IncomingMessage": "mesh.inbox",
+    "Peer": "mesh.peer",
+    "PeerEvent": "mesh.peer",
+    "RemotePeer": "mesh.membership",
+    "Stream": "mesh.streams",
+    "StreamConnection": "transports.stream",
+    "TlsFiles": "tls",
+}
+"""Where the names are defined that are not in `base`."""
 
 
 def __getattr__(name: str) -> object:
     # Imported when asked for, since the command line and storage nodes do not use `Peer`.
-    for module in ("base", "transports.stream", "mesh.peer") if name in __all__ else ():
-        if found := getattr(import_module(f"{__name__}.{module}"), name, None):
-            return found
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(f"{__name__}.{_MODULES.get(name, 'base')}"), name)

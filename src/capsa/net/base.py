@@ -127,9 +127,12 @@ class CallbackListener:
     def __init__(self, address: str, on_close: Callable[[], object]) -> None:
         self.address = address
         self._on_close = on_close
+        self._is_closed = False
 
     async def close(self) -> None:
-        self._on_close()
+        if not self._is_closed:
+            self._is_closed = True
+            self._on_close()
 
 
 class Refuser:

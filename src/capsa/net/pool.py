@@ -168,14 +168,15 @@ class Pool(Server):
                 turn.release()
                 raise
 
-    async def meet(self, address: str) -> Session:
+    async def meet(self, address: str, *, may_replace: bool = True) -> Session:
         """Dial an address of an unknown node, as `dial`; if that node is connected by a cheaper one, keep that.
 
-        A node that is not admitted yet gets a session, too, in which it may ask for that.
+        A node that is not admitted yet gets a session, too, in which it may ask for that. Without `may_replace`, any
+        usable session is kept, and so are its long calls.
         """
         async with self._proven(address, None, joiners=True) as session, self._greeting(session.peer.node):
-            current = self._sessions.get(session.peer.node)
-            if current is None or cost_of(current.remote) >= cost_of(address):
+            current = self._sessions.get(session.peer.node) if may_replace else self.current(session.peer.node)
+            if current is None or (may_replace and cost_of(current.remote) >= cost_of(address)):
                 return await self._say_hello(session, address)
             session.abort()
             return current
@@ -290,8 +291,8 @@ class Pool(Server):
         if scheme not in self._transports:
             known = ", ".join(self._transports)
             raise NoTransportError(
-                f"{address!r} is not an address that this node can use.",
-                f"It can use {known}. Other schemes need a plug-in.",
+                f"{address!r} is not an address that this node can use without a plug-in.",
+                f"It can use {known}.",
             )
         return self._transports[scheme]
 

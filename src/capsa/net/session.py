@@ -444,4 +444,6 @@ class Session:
 
 
 def _failure(error: CapsaError) -> Failure:
-    return Failure(error.kind, error.message[:_TEXT_MAX], error.hint[:_TEXT_MAX])
+    # A file name that is not UTF-8 has surrogates, which MessagePack cannot encode.
+    message, hint = (text[:_TEXT_MAX].encode(errors="replace").decode() for text in (error.message, error.hint))
+    return Failure(error.kind, message, hint)

@@ -65,30 +65,37 @@ class Recorder:
         self.error = error
         self._changed.set()
 
-    async def until(self, condition: Callable[[], bool]) -> None:
+    async def until(self, condition: Callable[[], bool], awaited: str = "a call of the receiver") -> None:
         """Wait until the condition holds, looking again after each call."""
-        await _until(self._changed, condition)
+        await _until(self._changed, condition, awaited)
 
     async def reach(self, size: int) -> None:
         """Wait until `size` bytes have come."""
-        await self.until(lambda: len(self.data) >= size)
+        await self.until(lambda: len(self.data) >= size, f"the arrival of {size:,} bytes")
 
     async def end(self) -> None:
         """Wait until the connection is over."""
-        await self.until(lambda: self.over)
+        await self.until(lambda: self.over, "disconnected()")
 
     async def write(self, data: bytes) -> None:
         """Write everything, waiting whenever the connection is clogged."""
         before = self.writable_calls
-        if not self.connection.write(memoryview(data)):
-            await self.until(lambda: self.writable_calls > before or self.over)
+        is_free = self.connection.write(memoryview(data))
+        assert isinstance(is_free, bool), "write() must return True or False"
+        if not is_free:
+            await self.until(lambda: self.writable_calls > before or self.over, "writable()")
 
 
-async def _until(changed: asyncio.Event, condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
-        while not condition():
-            changed.clear()
-            await changed.wait()
+async def _until(
+    changed: asyncio.Event, condition: Callable[[], bool], awaited: str = "an accepted connection"
+) -> None:
+    try:
+        async with asyncio.timeout(10):
+            while not condition():
+                changed.clear()
+                await changed.wait()
+    except TimeoutError:
+        raise TimeoutError(f"waited ten seconds for {awaited}") from None
 
 
 class Server:
@@ -133,6 +140,7 @@ async def paired(
         here = Recorder(buffer_size)
         connection = await transport.dial(server.listener.address, here)
         assert here.connection is connection, "connected() was not called before dial() returned"
+        assert isinstance(connection.remote + connection.local, str), "remote and local must be text"
         await here.write(b"!")
         await server.until(lambda: bool(server.accepted and server.accepted[0].data))
         there = server.accepted[0]
@@ -212,9 +220,25 @@ async def check_close_sends_what_was_written(transport: Transport, address: str)
         assert here.error is None and there.error is None
 
 
+async def check_close_sends_what_has_clogged_the_connection(transport: Transport, address: str) -> None:
+    async with paired(transport, address) as (here, there):
+        there.connection.pause_reading()
+        chunk, chunks = pattern(256 * 1024), 1
+        while here.connection.write(memoryview(chunk)) and chunks * len(chunk) < _CLOG_SIZE:
+            chunks += 1
+            await asyncio.sleep(0)
+        assert not there.data, "bytes arrived after pause_reading()"
+        here.connection.close()
+        there.connection.resume_reading()
+        await there.end()
+        await here.end()
+        assert len(there.data) == chunks * len(chunk), "close() lost bytes that had been written"
+
+
 async def check_abort_ends_both_sides(transport: Transport, address: str) -> None:
     async with paired(transport, address) as (here, there):
         there.connection.abort()
+        assert not there.over, "disconnected() was called from within abort()"
         there.connection.abort()
         await here.end()
         await there.end()
@@ -369,6 +393,7 @@ TRANSPORT_CHECKS: tuple[TransportCheck, ...] = (
     check_a_written_buffer_may_be_reused,
     check_a_clogged_connection_says_so,
     check_close_sends_what_was_written,
+    check_close_sends_what_has_clogged_the_connection,
     check_abort_ends_both_sides,
     check_a_clogged_connection_can_be_aborted,
     check_a_connection_may_be_ended_when_it_is_writable,

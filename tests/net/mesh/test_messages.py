@@ -51,7 +51,7 @@ async def test_a_message_may_be_sent_in_the_moment_of_joining(mesh):
 async def test_a_refusal_reaches_the_sender(mesh):
     a, b = await mesh.connected(*"ab")
     asking = mesh.beside(a.request(b.id, "?"))
-    (message := await anext(b.messages())).refuse("Not today.")
+    (message := await anext(b.messages())).refuse("Not today, caf\udce9.")
     with pytest.raises(RefusedError, match="Not today"):
         await asking
     with pytest.raises(UsageError):
@@ -130,3 +130,15 @@ async def test_a_value_that_cannot_be_sent_or_read_fails_only_its_sender(mesh, m
         lying.setattr("capsa.net.mesh.peer.encode_value", lambda value: b"\xc1")
         await a.request(b.id, None)
     assert await a.request(b.id, 1) == 1
+
+
+@simulated
+async def test_a_late_bootstrap_dial_does_not_end_a_long_request(mesh):
+    a = await mesh.start("a", "a", "b", key=bytes(32))
+    await asyncio.sleep(14)
+    b = await mesh.start("b", "a", "b", key=bytes([1]) * 32)
+    await b.wait_for_peers()
+    asking = mesh.beside(b.request(a.id, "?", timeout=None))
+    await asyncio.sleep(60)
+    (await anext(a.messages())).reply("!")
+    assert await asking == "!"

@@ -166,3 +166,34 @@ async def test_a_writer_that_ignores_the_window_fails_its_stream(mesh):
             await stream.write(DATA)
     with pytest.raises(LostConnectionError, match="more than a stream allows"):
         await read_all(await accept(b))
+
+
+@simulated
+async def test_closing_reports_a_refusal_and_a_cancelled_write(mesh):
+    a, b = await mesh.connected(*"ab")
+    with pytest.raises(LostConnectionError):
+        async with a.open_stream(b.id):
+            (await anext(b.messages())).refuse("No.")
+            await asyncio.sleep(1)
+    with pytest.raises(LostConnectionError):
+        async with a.open_stream(b.id) as stream:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(stream.write(DATA), 1)
+
+
+@simulated
+async def test_a_stream_survives_three_seconds_of_refused_dials_and_waits_for_no_other_dial(mesh, monkeypatch):
+    def refuse(*ends):
+        raise ConnectionRefusedError
+
+    a, b = await mesh.connected(*"ab")
+    monkeypatch.setattr("capsa.net.mesh.membership._DIALS_MAX", 0)
+    sending = mesh.beside(upload(a, b))
+    stream = await accept(b)
+    await asyncio.sleep(1)
+    with monkeypatch.context() as outage:
+        outage.setattr(mesh.network, "connect", refuse)
+        mesh.network.lose("a", "b")
+        await asyncio.sleep(3)
+    assert await read_all(stream) == DATA
+    await sending

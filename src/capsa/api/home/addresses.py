@@ -13,7 +13,7 @@ from msgspec import Struct
 from capsa.core.control.adjustments import HOST_LENGTH_MAX
 from capsa.core.members.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_address
 from capsa.errors import FormatError, UsageError
-from capsa.net.transports.table import SCHEMES, parse_url
+from capsa.net.transports.table import SCHEMES, find_unusable, parse_url
 from capsa.net.transports.urls import WILDCARDS
 
 NOWHERE: Final = "none"
@@ -59,6 +59,11 @@ def peer_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | No
 def advertised_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
     """Return the URLs to tell others in place of those listened on, none for `none`; `UsageError`."""
     return peer_addresses(_alone(urls, what), what, schemes)
+
+
+def explain_unusable(urls: Sequence[str]) -> list[str]:
+    """Say why this computer cannot dial some addresses at all, and what to do about that."""
+    return [f"{error.message} {error.hint}" for error in find_unusable(urls)]
 
 
 def check_alert_url(text: str) -> str:

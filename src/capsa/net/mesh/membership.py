@@ -28,7 +28,7 @@ from capsa.runtime import Entropy, Signal, TaskOwner, concurrently, loop_time
 
 GOSSIP_SECONDS: Final = 1.0
 """The length of a gossip round, in which a peer asks one other peer for its list."""
-RECONNECT_SECONDS: Final = 3.0
+RECONNECT_SECONDS: Final = 4.0
 """How long a peer may be without a connection before it counts as having left."""
 _TICK_SECONDS: Final = 0.5
 _STALL_SECONDS: Final = 5.0
@@ -110,6 +110,9 @@ class Membership(TaskOwner):
     async def run(self) -> None:
         try:
             await concurrently([super().run(), self.pool.run(), self._tick(), self._gossip()])
+        except Exception:
+            _log.exception("this peer has stopped because of an unexpected error")
+            raise
         finally:
             self._stop()
 
@@ -128,7 +131,7 @@ class Membership(TaskOwner):
             self.spawn(self._bootstrap(address))
 
     async def say_goodbye(self) -> None:
-        """Tell all members that this peer stops, and let the replies that it has given reach them."""
+        """Tell all members that this peer stops, and give its last replies some seconds to reach them."""
 
         async def tell(session: Session) -> None:
             with suppress(CapsaError):
@@ -172,7 +175,7 @@ class Membership(TaskOwner):
         pause, reported = 0.0, ""
         while not self.is_stopped:
             try:
-                session = await self.pool.dial(address)
+                session = await self.pool.meet(address, may_replace=False)
                 await self._introduce(session)
             except OwnAddressError:  # all peers may have one list, and a host name may lead to another peer next time
                 pass
@@ -191,13 +194,15 @@ class Membership(TaskOwner):
             await asyncio.sleep(pause)
 
     def _dial_due(self) -> None:
-        is_full = len(self.members) >= PEERS_MAX
-        for record in () if self.is_stopped else self._directory.due(loop_time()):
-            if len(self._dialling) >= _DIALS_MAX:
-                return
-            if record.node not in self._dialling and (record.node in self.members or not is_full):
-                self._dialling.add(record.node)
-                self.spawn(self._dial(record))
+        if not self.is_stopped and len(self.members) < PEERS_MAX:
+            for record in self._directory.due(loop_time()):
+                if len(self._dialling) < _DIALS_MAX:
+                    self._start_dial(record)
+
+    def _start_dial(self, record: PeerRecord) -> None:
+        if record.node not in self._dialling:
+            self._dialling.add(record.node)
+            self.spawn(self._dial(record))
 
     async def _dial(self, record: PeerRecord) -> None:
         try:
@@ -305,7 +310,7 @@ class Membership(TaskOwner):
         if now - member.connected_at > RECONNECT_SECONDS:
             self._give_up(member)
         elif self.pool.current(node) is None:
-            self._directory.add(member.record, now)
+            self._start_dial(member.record)  # without backoff, and not behind the dials of dead peers
 
     async def _ping(self, session: Session) -> None:
         with suppress(CapsaError):  # the failure detector judges the silence

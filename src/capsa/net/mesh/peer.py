@@ -90,9 +90,9 @@ class Peer:
         """Where others reach this peer, once it has started."""
 
         table = TransportTable(tls, self._key.derive(Label.QUIC), transports)
-        self._listen = _addresses(listen, table)
-        self._bootstrap = _addresses(bootstrap, table)
-        self._advertise = None if advertise is None else _addresses(advertise, table)
+        self._listen = _addresses("listen", listen, table)
+        self._bootstrap = _addresses("bootstrap", bootstrap, table)
+        self._advertise = None if advertise is None else _addresses("advertise", advertise, table)
 
         self._membership = membership = Membership(table, self._identity, self._handle, self._entropy)
         self._streams = StreamTable(membership)
@@ -119,8 +119,11 @@ class Peer:
             listening = [(await self._membership.pool.listen(address)).address for address in self._listen]
             self.addresses = expand_wildcards(listening, own_hosts) if self._advertise is None else self._advertise
             await self._membership.begin(self._sign_record(), self._bootstrap)
-        except BaseException:
+        except BaseException as error:
             await self._stop()
+            if isinstance(error, CapsaError) and error.hint:
+                error.hint = error.hint.replace("--listen", "listen=")
+                error.add_note(error.hint)  # so that a traceback shows it
             raise
         return self
 
@@ -251,6 +254,8 @@ class Peer:
         for member in self._membership.members.values():
             if member.peer.id == wanted:
                 return member
+        if any(one.name == peer for one in self.peers):
+            raise UsageError(f"{peer!r} is the name of a peer, not its id.", "Pass one of Peer.peers, or its id.")
         raise UnreachableError(
             f"No connected peer has the id {peer!r}." if isinstance(peer, str) else f"{peer.name} is not connected."
         )
@@ -282,8 +287,8 @@ def _identity(key: DeviceKey, secret: object) -> SharedSecret:
     return SharedSecret(key, derive(material, Label.PEER_NETWORK), derive(material, Label.PEER_SECRET))
 
 
-def _addresses(given: Any, table: TransportTable) -> tuple[str, ...]:
+def _addresses(argument: str, given: Any, table: TransportTable) -> tuple[str, ...]:
     urls = list(given) if isinstance(given, Iterable) and not isinstance(given, str) else [given]
     if len(urls) > PEERS_MAX or not all(isinstance(url, str) for url in urls):
-        raise UsageError(f"Addresses must be a list of at most {PEERS_MAX} URLs, such as tcp://host:port.")
+        raise UsageError(f"{argument} must be a URL such as tcp://host:port, or a list of at most {PEERS_MAX} URLs.")
     return tuple(dict.fromkeys(parse_url(url, table).scheme + url[url.index(":") :] for url in urls))

@@ -34,6 +34,8 @@ class Stream:
     def __init__(self, state: StreamState) -> None:
         self._state = state
         self._is_writing = False
+        self._is_abandoned = False
+        """Whether the application has called `abort`, and so needs no error from `close`."""
 
     async def write(self, data: Buffer) -> None:
         """Send bytes, and wait while the reader is too far behind. A cancelled write aborts the stream.
@@ -48,7 +50,7 @@ class Stream:
         except CapsaError:
             raise
         except BaseException:
-            self.abort()  # the caller cannot know how much was sent
+            self._state.abort()  # the caller cannot know how much was sent
             raise
         finally:
             self._is_writing = False
@@ -65,17 +67,20 @@ class Stream:
     async def close(self) -> None:
         """Stop reading and writing, and wait until the other application has read all that was written.
 
-        Raises `LostConnectionError` if it has not read everything, and never will.
+        Raises `LostConnectionError` if it never will, or if the stream has been aborted other than by `abort` here.
         """
+        if self._is_abandoned:
+            return
         try:
             self.write_eof()
             await self._state.close()
         except BaseException:
-            self.abort()
+            self._state.abort()
             raise
 
     def abort(self) -> None:
         """Make the stream fail at both ends."""
+        self._is_abandoned = True
         self._state.abort()
 
     def _check_not_writing(self) -> None:
@@ -114,6 +119,7 @@ class StreamState:
         self._changed = Signal()
         self._failure = ""
         self._is_aborted = False
+        """Whether either application has made it fail, as opposed to the connection."""
         self._calls = 0
         """The messages that are under way."""
 
@@ -209,7 +215,7 @@ class StreamState:
 
     async def close(self) -> None:
         if self._is_aborted:
-            return
+            raise self._error()
         if not self._is_closed:
             self._is_closed = True
             self._unread.clear()
@@ -225,6 +231,10 @@ class StreamState:
             self._table.membership.spawn(self._send_reset())
             self.fail("The stream was aborted.")
             self._is_aborted = True
+
+    def take_reset(self) -> None:
+        self.fail(f"{self.member.peer.name} has aborted the stream.")
+        self._is_aborted = not self._is_closed  # after a close, a writer over there aborts for lack of a reader
 
     def fail(self, reason: str) -> None:
         """End the stream at this side. A direction that was complete stays so."""
@@ -333,5 +343,5 @@ class StreamTable:
             case StreamCredit():
                 state.take_credit(message)
             case StreamReset():
-                state.fail(f"{state.member.peer.name} has aborted the stream.")
+                state.take_reset()
         return Accepted(), ()

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from capsa.core.members.statements import ADDRESS_LENGTH_MAX
 from capsa.errors import CapsaError, RefusedError, UnreachableError
 from capsa.net.base import Connection, Listener, NoTransportError, Receiver, ReceiverFactory, Transport
+from capsa.net.transports.stream import StreamListener
+from capsa.net.transports.urls import parse_plugin_address
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -17,6 +22,7 @@ if TYPE_CHECKING:
 GROUP: Final = "capsa.transports"
 """The entry point group. An entry's name is a scheme, and its object returns a transport when it is called."""
 SCHEME: Final = re.compile(r"[a-z][a-z0-9+.-]{0,31}")
+_DISCARDED_SIZE: Final = 4096
 
 _log = logging.getLogger(__name__)
 
@@ -31,9 +37,9 @@ class Plugin:
         self._failure = ""
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
-        transport = self._transport()
+        transport = self.load()
         try:
-            listener = await transport.listen(address, accept)
+            listener = await transport.listen(address, lambda: _GuardedConnection(self.scheme, accept()))
             if not listener.address.startswith(f"{self.scheme}://"):
                 await listener.close()
                 raise ValueError(f"its listener's address does not begin with {self.scheme}://")
@@ -43,12 +49,19 @@ class Plugin:
             raise RefusedError(f"Cannot listen on {address}: {error.strerror or error}.") from error
         except Exception as error:
             raise self._broken(_describe(error)) from error
-        return listener
+        return StreamListener(listener.address, partial(self._close, listener))
+
+    async def _close(self, listener: Listener) -> None:
+        try:
+            await listener.close()
+        except Exception:  # noqa: BLE001 - it must not keep the other listeners open
+            _log.exception("the transport for %s:// failed to stop listening", self.scheme)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
-        transport = self._transport()
+        transport, connection = self.load(), _GuardedConnection(self.scheme, receiver)
         try:
-            return await transport.dial(address, receiver)
+            await transport.dial(address, connection)
+            return connection
         except CapsaError:
             raise
         except OSError as error:
@@ -56,7 +69,8 @@ class Plugin:
         except Exception as error:
             raise self._broken(_describe(error)) from error
 
-    def _transport(self) -> Transport:
+    def load(self) -> Transport:
+        """Return the package's own transport, or raise `NoTransportError`."""
         if self._loaded is None and not self._failure:
             try:
                 transport = self._load()
@@ -74,6 +88,80 @@ class Plugin:
         return NoTransportError(
             f"The transport for {self.scheme}:// is broken ({cause}).", "Repair the package that provides it."
         )
+
+
+class _GuardedConnection:
+    """Stands between a plug-in's `Connection` and its `Receiver`, so that an error ends only that connection."""
+
+    def __init__(self, scheme: str, receiver: Receiver) -> None:
+        self.remote = self.local = ""
+        self._scheme = scheme
+        self._receiver = receiver
+        self._inner: Connection
+        self._is_over = False
+
+    @contextmanager
+    def _guard(self) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - it would end the sessions of all transports
+            if not self._is_over:
+                _log.exception("a connection of the transport for %s:// failed", self._scheme)
+                asyncio.get_running_loop().call_soon(self.disconnected, error)
+                with suppress(Exception):
+                    self._inner.abort()
+
+    # --- Connection
+
+    def write(self, data: memoryview) -> bool:
+        is_free = True
+        with self._guard():
+            is_free = self._inner.write(data)
+        return is_free  # noqa: RET504 - the guard may swallow an error
+
+    def pause_reading(self) -> None:
+        with self._guard():
+            self._inner.pause_reading()
+
+    def resume_reading(self) -> None:
+        with self._guard():
+            self._inner.resume_reading()
+
+    def close(self) -> None:
+        with self._guard():
+            self._inner.close()
+
+    def abort(self) -> None:
+        with self._guard():
+            self._inner.abort()
+
+    # --- Receiver
+
+    def connected(self, connection: Connection) -> None:
+        self._inner = connection
+        with suppress(Exception):  # they are only for people, but other code takes them for URLs
+            self.remote, self.local = _checked(connection.remote), _checked(connection.local)
+        self._receiver.connected(self)
+
+    def get_buffer(self) -> memoryview:
+        return memoryview(bytearray(_DISCARDED_SIZE)) if self._is_over else self._receiver.get_buffer()
+
+    def buffer_updated(self, size: int) -> None:
+        if not self._is_over:
+            self._receiver.buffer_updated(size)
+
+    def writable(self) -> None:
+        if not self._is_over:
+            self._receiver.writable()
+
+    def disconnected(self, error: Exception | None) -> None:
+        if not self._is_over:
+            self._is_over = True
+            self._receiver.disconnected(error)
+
+
+def _checked(address: str) -> str:
+    return address[:ADDRESS_LENGTH_MAX] if parse_plugin_address(address).scheme else ""
 
 
 def find_plugins(reserved: Collection[str]) -> dict[str, Plugin]:

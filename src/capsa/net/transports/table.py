@@ -127,6 +127,18 @@ def make_transports(tls: TlsFiles, secret: bytes = b"", given: Iterable[Transpor
     return TransportTable(tls, secret, given)
 
 
+def find_unusable(urls: Iterable[str]) -> list[UsageError]:
+    """Return an error for each URL that is malformed, or whose plug-in is missing or cannot be loaded."""
+    table, errors = TransportTable(), []
+    for url in urls:
+        try:
+            if isinstance(transport := table[parse_url(url, table).scheme], Plugin):
+                transport.load()
+        except UsageError as error:
+            errors.append(error)
+    return errors
+
+
 async def try_listening(url: str, tls: TlsFiles) -> None:
     """Listen on a URL for a moment; raises as `Transport.listen`."""
     table = TransportTable(tls)

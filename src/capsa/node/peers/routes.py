@@ -10,7 +10,7 @@ from typing import Final
 
 from capsa.core.control.status import ROADS_FOUND_MAX, MemberRoads, Road
 from capsa.core.ids import NodeId
-from capsa.errors import CapsaError, LostConnectionError, UnreachableError
+from capsa.errors import CapsaError, LostConnectionError, UnreachableError, UsageError
 from capsa.net.addresses import OwnAddressError
 from capsa.net.pool import Pool
 from capsa.net.transports.table import cost_of
@@ -140,7 +140,7 @@ class Routes(Component):
             return _EXPECTED if node == self._config.node else _OTHER, error.message
         except LostConnectionError as error:  # a program answered, and ended the connection
             return _OTHER, error.message
-        except UnreachableError as error:
+        except (UnreachableError, UsageError) as error:  # without its transport, the address was not even dialled
             return _SILENT, error.message
         except CapsaError as error:
             return _OTHER, error.message

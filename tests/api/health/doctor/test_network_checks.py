@@ -70,5 +70,5 @@ async def test_the_roads_to_others_are_tried(tmp_path: Path) -> None:
         found = await findings_of(network, "ben")
         assert found["roads"].level is Level.NOTE
         assert f"ann answers at {here}. Cannot connect to {closed}: Connection refused." in found["roads"].message
-        assert "'pigeon://loft:1' is not an address that this node can use." in found["roads"].message
+        assert "'pigeon://loft:1' is not an address that this node can use" in found["roads"].message
         assert (await findings_of(network, "ann"))["roads"].level is Level.OK

@@ -76,6 +76,9 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
         with found.checking("capacity"):
             used = home_checks.kept_size(root)
             found.add(check_capacity(capacity=settings.capacity, used=used, disk=None if settings.store else disk))
+    else:
+        with found.checking("port"):
+            found.add(*await home_checks.check_plugins(settings_or_defaults(root).listen or ()))
     found.check(_CLOCK, lambda: check_clock(time.time(), newest_file=home_checks.newest_file(root)))
     if process.held and not process.answers:
         return Examination(found.all)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import platform
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -22,7 +23,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import CapsaError, HomeError, RefusedError, UsageError
 from capsa.net.tls import TlsFiles
-from capsa.net.transports.table import try_listening
+from capsa.net.transports.table import find_unusable, try_listening
 from capsa.net.transports.tcp import why_not
 from capsa.node.state.tables import VERSION as STATE_VERSION
 from capsa.platform.folders import open_files_max
@@ -203,6 +204,12 @@ def check_versions() -> Finding:
     return machine.check_versions(
         capsa=str(this_build()), python=platform.python_version(), sqlite=apsw.sqlite_lib_version()
     )
+
+
+async def check_plugins(addresses: Iterable[str]) -> list[Finding]:
+    """Report the addresses that a running node has skipped, because their plug-in is missing or broken."""
+    errors = await asyncio.to_thread(find_unusable, addresses)
+    return [Finding("port", Level.ERROR, error.message, error.hint) for error in errors]
 
 
 async def check_port(address: str, tls: TlsFiles) -> Finding:

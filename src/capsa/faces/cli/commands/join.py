@@ -6,7 +6,9 @@ from argparse import ArgumentParser, Namespace
 from contextlib import closing
 from typing import Final
 
+from capsa.api.home.addresses import explain_unusable
 from capsa.api.home.create import join_network, read_invite
+from capsa.api.members.guest import direct_addresses
 from capsa.api.members.invite_preview import is_name_taken
 from capsa.api.members.readmission import join_again
 from capsa.api.runtime import ThreadWorkers
@@ -58,6 +60,8 @@ def main(options: Namespace, screen: Screen) -> None:
     if home.admitted:
         screen.say("\nYou are a member. Start the node with 'capsa up'.")
     else:
+        for sentence in explain_unusable(direct_addresses(invite.card)):
+            screen.note(sentence)
         screen.note("No member answers now. Run 'capsa up', and the node completes the join when a member answers.")
         screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
 
