@@ -24,13 +24,15 @@ from tests.stores.bucket.service import KEY, s3_service
 pytestmark = pytest.mark.full
 
 ELSEWHERE = {
+    *(("cluster", flag) for flag in ("--dir", "--nodes", "--yes")),
     *(("demo", flag) for flag in ("--keep", "--file", "--size")),
     *(("mount", flag) for flag in ("--passphrase-file", "--no-passphrase")),
     *(("up", flag) for flag in ("--store", "--store-endpoint", "--store-region", "--store-credentials", "--map-port")),
 }
 """Options that take long, or need FUSE, a bucket or a router.
 
-They are tried out below, and in `test_demo`, `big/test_mount`, `test_bucket_home` and `walks/test_through_routers`.
+They are tried out below, and in `test_cluster`, `test_demo`, `big/test_mount`, `test_bucket_home` and
+`walks/test_through_routers`.
 """
 COMMON = {option.flags for option in common_options()} | {("-h", "--help")}
 """What every command has is tried out once."""
@@ -121,7 +123,7 @@ def test_every_command_and_every_option_does_what_it_says(
     walk_the_targets(walk, opened)
     walk_the_manual(walk)
 
-    untried = [command for command in SUMMARIES if command not in walk.given and command != "demo"]
+    untried = [command for command in SUMMARIES if command not in walk.given and command not in ("demo", "cluster")]
     for command in SUMMARIES:
         for argument in arguments_of(command):
             if not argument.flags or argument.flags in COMMON or (command, argument.flags[-1]) in ELSEWHERE:
