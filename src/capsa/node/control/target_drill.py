@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control.commands import Done
@@ -43,6 +45,8 @@ class TargetDrillHandlers(Component):
                 came += [Head.parse(signed, self._config.network) for signed in state.heads]
         except CapsaError as error:
             raise UnreachableError(error.message, error.hint) from None
+        with suppress(CapsaError):  # the drill has its own reader, so the record would miss a damaged state
+            await self._keeper.check_states(self._keeper.site(message.target))
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         return h.HeardElsewhere(1, (), tuple(head.signed for head in heads), last), ()
 

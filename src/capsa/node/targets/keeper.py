@@ -139,15 +139,19 @@ class TargetKeeper(Component, TaskOwner):
 
     # --- how they are
 
+    async def check_states(self, site: Site, *, use_cache: bool = False) -> None:
+        """Let a target's record follow the states that can be read now, unless a task is changing these."""
+        await self._locate(site)
+        if not site.turn.locked():
+            async with site.turn:
+                await self.locations.follow_states(site, await site.states(use_cache=use_cache))
+
     async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
         site = self.site(record.id)
         if look and not site.address.is_bucket:
             with suppress(CapsaError, TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
-                    await self._locate(site)
-                    if not site.turn.locked():  # else a task is changing the states
-                        async with site.turn:
-                            await self.locations.follow_states(site, await site.states(use_cache=True))
+                    await self.check_states(site, use_cache=True)
             record = self.registry.records.get(record.id, record)
         heads, listing = record.heads, record.listing
         if await self._misses_discovery(record):
