@@ -26,6 +26,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.damage import KnownDamage
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inventories import InventoryComparer, list_parts
+from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peer_stack import PeerStack
@@ -61,6 +62,7 @@ class Auditor(Component):
         replicator: Replicator,
         inheritance: Inheritance,
         damage: KnownDamage,
+        releases: PendingReleases,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -71,6 +73,7 @@ class Auditor(Component):
         self._replicator = replicator
         self._inheritance = inheritance
         self._damage = damage
+        self._releases = releases
         self._comparer = InventoryComparer(context, peers)
         self._begun = False
         self._rule: CopyRule | None = None
@@ -288,13 +291,33 @@ class Auditor(Component):
         session = await self._peers.links.session(node)
         with self._copies.asking() as asking:
             listed = {digest async for digest in list_parts(session, timeout=self._timing.ask)}
-            if gone := {part.digest: part.held for part in known if part.digest not in listed}:
+            if gone := await self._still_claimed(node, [part for part in known if part.digest not in listed]):
                 _log.warning("node %s lost %d claims of this node, and their blocks", node.hex()[:8], len(gone))
                 await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
-        missing += sum(part.held.bit_count() for part in known if part.digest not in listed and part.confirmed)
+        missing += sum(gone.get(part.digest, 0).bit_count() for part in known if part.confirmed)
         _, more = await self._prove(node, [part for part in known if part.digest in listed])
         await self._peers.reputations.audited(node, self._peers.links, missing=missing + more)
         return ()
+
+    async def _still_claimed(self, node: NodeId, parts: Sequence[PartHeld]) -> dict[bytes, int]:
+        """Return the blocks that a node should have kept of parts that it has dropped, as bits by their digests."""
+        claimed = {}
+        for known in parts:
+            part = await self._storage.readable_part(known.digest)
+            if bits := known.held if part is None else await self._unreleased(node, part, known.held):
+                claimed[known.digest] = bits
+        return claimed
+
+    async def _unreleased(self, node: NodeId, part: ClaimPart, lacking: int) -> int:
+        """Return those blocks that a node is `lacking` for which it can show no release, as bits by index.
+
+        Another computer of the owner may have released their claims while this one was off.
+        """
+        released = set(await self._storage.segments.released_in(part.digest))
+        indexes = {index for index in indexes_of(lacking) if part.blocks[index][2].claim not in released}
+        if self._peers.members.has_had_other_computers():
+            released = await self._releases.learn(part, {node: indexes})
+        return bits_of(index for index in indexes if part.blocks[index][2].claim not in released)
 
     async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
         """Find blocks that a node lost, by its own word. That is no failed audit: it did not deceive."""
@@ -346,10 +369,10 @@ class Auditor(Component):
                 if held != known.held or not known.confirmed:
                     await self._note(part, node, HeldBlocks(known.held, held, asking), asking)
             if held != known.held and known.confirmed:
-                released = set(await self._storage.segments.released_in(part.digest))
-                lacking = [part.blocks[index] for index in indexes_of(known.held & ~held)]
-                blamed = await self._blamed(node, part, {item.claim for _, _, item in lacking} - released)
-                lost |= {block for block, _, item in lacking if item.claim not in released}
+                unreleased = await self._unreleased(node, part, known.held & ~held)
+                lacking = [part.blocks[index] for index in indexes_of(unreleased)]
+                blamed = await self._blamed(node, part, {item.claim for _, _, item in lacking})
+                lost |= {block for block, _, _ in lacking}
                 missing |= {block for block, _, item in lacking if item.claim in blamed}
         return len(lost), len(missing)
 

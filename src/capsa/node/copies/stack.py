@@ -56,7 +56,9 @@ class ReplicationStack:
         self.last_count = LastCount(context, peers, self.census, self.inheritance_search)
         self.damage = KnownDamage(context, peers, self.replicator, self.census)
         fetcher.on_lacking = self.damage.strike
-        self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance, self.damage)
+        self.auditor = Auditor(
+            context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
+        )
         self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender, self.pause)

@@ -166,6 +166,15 @@ class Members(Component):
         """Return all other nodes that have a record."""
         return [node for node in self.records_by_node() if node != self._config.node]
 
+    def other_computers(self) -> set[NodeId]:
+        """Return those of the `others` that belong to this node's owner."""
+        return {node for node in self.others() if self.roster.owner_of(node) == self._config.owner}
+
+    def has_had_other_computers(self) -> bool:
+        """Whether the owner has, or had, another computer that can change the catalog."""
+        devices = (node for node, owner in self.roster.nodes.items() if owner == self._config.owner)
+        return any(node != self._config.node for node in devices) or bool(self.revoked_devices())
+
     def records_by_node(self) -> Mapping[NodeId, Record]:
         """Return the newest record of each member's node, this one's too: the same object until something is learnt."""
         if self._listed is None:
