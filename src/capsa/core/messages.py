@@ -24,6 +24,8 @@ PAYLOAD_SIZE_MAX = 4 * 1024 * 1024
 RELEASES_MAX = 32
 SUMMED_MAX = 32
 """Claim parts that a node adds up for one request."""
+SILENT_MAX = 128
+"""Silent nodes that one `GetPartHolders` asks about."""
 WHOLE_SIZE_MAX = 8 * 1024 * 1024
 """Bytes of whole blocks that a node reads for one request, the last block apart."""
 
@@ -37,6 +39,8 @@ Indexes: TypeAlias = Annotated[tuple[Annotated[int, Meta(ge=0, lt=LIST_MAX)], ..
 Blob: TypeAlias = Annotated[bytes, Meta(max_length=128 * 1024)]
 Route: TypeAlias = Annotated[tuple[Id, ...], Meta(max_length=ROUTE_MAX)]
 Blobs: TypeAlias = Annotated[tuple[Blob, ...], Meta(max_length=LIST_MAX)]
+BlockBits: TypeAlias = Annotated[bytes, Meta(max_length=LIST_MAX // 8)]
+"""Blocks of a claim part, as the bits of a little-endian number by their index."""
 Root: TypeAlias = Annotated[bytes, Meta(max_length=16)]
 Text: TypeAlias = Annotated[str, Meta(max_length=1024)]
 Count: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
@@ -400,6 +404,35 @@ class ReviewClaims(Message, frozen=True, array_like=True):
     code = 55
 
 
+class GetPartHolders(Message, frozen=True, array_like=True):
+    """Ask another computer of the same owner what it knows of claim parts. The reply is `PartHolders`."""
+
+    code = 68
+    parts: Annotated[tuple[Id, ...], Meta(max_length=SUMMED_MAX)]
+    nodes: Annotated[tuple[Id, ...], Meta(max_length=SILENT_MAX)]
+    """The nodes that the sender cannot ask itself."""
+
+
+class PartReport(msgspec.Struct, frozen=True, array_like=True):
+    """What one of the owner's computers knows of a claim part."""
+
+    held: Annotated[tuple[BlockBits, ...], Meta(max_length=SILENT_MAX)]
+    """The blocks that each of the requested nodes is known to have."""
+    offloaded: BlockBits = b""
+    """The blocks of which the part's home keeps no local copy."""
+    shed: BlockBits = b""
+    """The offloaded blocks for which no other node replaces that copy."""
+    has_receipts: bool = False
+    """Whether the report includes the receipts of the part's home."""
+
+
+class PartHolders(Message, frozen=True, array_like=True):
+    """A report for each requested part; None for a part that the node neither stored nor watches."""
+
+    code = 69
+    reports: Annotated[tuple[PartReport | None, ...], Meta(max_length=SUMMED_MAX)]
+
+
 class GetKeptSize(Message, frozen=True, array_like=True):
     """Ask how much a node keeps for the sender's owner. The reply is `KeptSize`."""
 
@@ -486,5 +519,6 @@ _REPLIES: Replies = {
     GetOldHeads: OldHeads,
     GetSums: Sums,
     GetPartSums: PartSums,
+    GetPartHolders: PartHolders,
 }
 PEER_MESSAGES = kinds_of(_REPLIES)

@@ -25,10 +25,14 @@ LIMIT_MAX: Final = 1000
 
 
 async def list_files(connection: HomeConnection, prefix: Spellings) -> AsyncIterator[VersionCopies]:
-    """Yield the current version of each key that begins with a prefix, in order; asks no other computer."""
+    """Yield the current version of each key that begins with a prefix, in order.
+
+    The copies of other computers' files are known only to a running node: a listing waits for no connection.
+    """
     contents = await connection.shown()
     begin = await contents.spelling(prefix, prefix=True)
-    async for copies in each_copies(connection.link, contents, begin, home=connection.home.node, prove=False):
+    home, watched = connection.home.node, connection.facts.serving
+    async for copies in each_copies(connection.link, contents, begin, home=home, prove=False, watched=watched):
         yield copies
 
 

@@ -78,7 +78,7 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
     link, home = connection.link, connection.home.node
     found = await find_version(connection, key, version)
     holdings, own = await find_holdings(link, found), found.dot.device == home
-    [recorded] = await ask_copies(link, [found], home=home, prove=own)
+    [recorded] = await ask_copies(link, [found], home=home, prove=own, watched=True)
     now, peers = connection.clock.now(), {line.node: line for line in await ask_peers(link)}
     roster = await connection.roster()  # a node that does not listen is not among its own peers
 

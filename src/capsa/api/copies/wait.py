@@ -20,7 +20,7 @@ from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
-from capsa.core.copies.grades import Grade
+from capsa.core.copies.grades import Grade, weigh
 from capsa.core.files.names import Spellings
 from capsa.errors import RefusedError, UnknownKindError
 from capsa.runtime import loop_time
@@ -40,7 +40,7 @@ async def wait_for_copies(
     on_targets: Callable[[Sequence[str], bool], None] = lambda names, have_all: None,
     on_failure: Callable[[str], None] = lambda sentence: None,
 ) -> int:
-    """Wait until these files, or all that this home stored or inherited, have their copies; return how many lack some.
+    """Wait until these files, or all of the owner's, have their copies; return how many lack some.
 
     `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
     missing, with the most copies that are wanted and the number of nodes that are online. With `unless_full`, the wait
@@ -79,6 +79,8 @@ async def wait_for_copies(
             await disregard_unnamed(link, await connection.contents())
             may_disregard = False
         short = len(waiting) if keys else max(int(is_fetching_claims), (await ask_status(link)).underreplicated)
+        if not (short or keys or unless_full):
+            short = await _count_short_elsewhere(connection)
         if not short or (unless_full and (status := await ask_status(link)).refusing and not status.repair_size):
             break
         if on_wait is not None and not work.inheriting:
@@ -86,6 +88,20 @@ async def wait_for_copies(
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None
     return short
+
+
+async def _count_short_elsewhere(connection: HomeConnection) -> int:
+    """Return how many claims of the owner's other computers lack copies; 0 if nothing needs these claims."""
+    try:
+        summary = await ask_summary(connection.link)
+    except UnknownKindError:  # a node of an older capsa still runs
+        return 0
+    if summary.searching:
+        return 1  # they are not counted yet
+    if summary.watched_short and summary.is_count_due and connection.opened is not None:
+        await count_needed(connection)  # they may be left over from a put that never ended
+        summary = await ask_summary(connection.link)
+    return summary.watched_short if weigh(summary)[0] > Grade.ASLEEP else 0
 
 
 async def _wait_for_targets(

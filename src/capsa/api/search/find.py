@@ -185,7 +185,8 @@ async def _each_hits(connection: HomeConnection, contents: Contents, query: Quer
 
 
 def _resolver(connection: HomeConnection, contents: Contents) -> Resolver:
-    return Resolver(connection.link, contents, home=connection.home.node, now=connection.clock.now())
+    home, now = connection.home.node, connection.clock.now()
+    return Resolver(connection.link, contents, home=home, now=now, watched=connection.facts.serving)
 
 
 async def search(connection: HomeConnection, text: str, *, after: str, limit: int) -> Listing:

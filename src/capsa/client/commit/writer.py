@@ -16,6 +16,7 @@ from capsa.client.claim.journal import Journal
 from capsa.client.commit.changes import Arrival, Change, ChangeSet
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.copies.counts import VersionCopies, ask_copies
+from capsa.client.copies.forecast import prove_remains
 from capsa.client.copies.replication import ask_replication, do_all_answer, glance_at_summary
 from capsa.client.copies.verification import prove_each
 from capsa.client.scan.jobs import Stored
@@ -28,6 +29,7 @@ from capsa.core.catalog.notes import note_on
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.commands import PutsStale, StalePuts
+from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.grades import Grade, Replication
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import ClaimId
@@ -71,17 +73,37 @@ class Catalog:
         Its node may know nothing of them: another device may have been lost before it sent the first copy, or this home
         restored from an old backup. Versions without a copy that counts are given up: the same bytes, put again,
         replace them. Copies on nodes that are offline count, as far as the node knows of them.
+
+        A version is also given up if its writer is offline, and no other node that answers has it: nobody would send
+        its blocks to these nodes.
         """
         proven = await prove_each(self._link, versions, home=self._owner.device, shape=self._shape)
+        stranded = await self._find_stranded(proven)
+        # The writer's own copy is no reason to keep a version: that computer may be lost.
+        proven = [one if one.present else replace(one, durable=0, offline=0) for one in proven]
         known = await ask_replication(self._link, (copies.version.claim for copies in proven if not copies.present))
         if known and not await do_all_answer(self._link):
             proven = [_with_offline(copies, known.get(copies.version.claim)) for copies in proven]
             self._out_of_reach.update(claim for claim, one in known.items() if not one.is_lost_at_nodes)
+        proven = [replace(one, durable=0, offline=0) if one.version.claim in stranded else one for one in proven]
+        self._out_of_reach |= stranded
         self._given_up.update(copies.version.claim for copies in proven if not copies.durable)
         self._under_replicated.update(
             (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.durable
         )
         return {copies.version.claim: copies for copies in proven}
+
+    async def _find_stranded(self, proven: Sequence[VersionCopies]) -> set[ClaimId]:
+        """Return the claims of offline writers that only this computer proves, although other nodes answer."""
+        single = [
+            one.version
+            for one in proven
+            if one.present == 1 and any(line.node == one.version.dot.device for line in one.away)
+        ]
+        if not single or not (await self._link.ask(Status(), StatusReply)).alive:
+            return set()
+        elsewhere = await prove_remains(self._link, single, home=self._owner.device, without=[self._owner.device])
+        return {one.copies.version.claim for one in elsewhere if not one.copies.durable}
 
     async def find_lost(self, versions: Sequence[VersionEntry]) -> set[str]:
         """Return the keys of those versions that the node knows to be lost or released. No member is asked."""

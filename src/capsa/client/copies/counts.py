@@ -1,24 +1,26 @@
 """Count the copies of versions: by the records of the home's node, or else by proofs from the members.
 
-The node has records of what this computer stored, and of what it inherited from those that the owner revoked.
+The node has records of what this computer stored, and of what it inherited from those that the owner revoked. It
+watches the claims of the owner's other computers, and counts them as these do. Only reports go by those counts.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import DeviceReport, TellDevice
-from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, Greet, Greeted
+from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet, Greeted
 from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
@@ -90,50 +92,65 @@ async def ask_copies(
     *,
     home: NodeId,
     prove: bool = True,
+    watched: bool = False,
     without: Collection[NodeId] = (),
 ) -> list[VersionCopies]:
     """Return the copies of these versions, in order; the node's records are counted `without` some nodes.
 
     For versions that this `home` put or inherited, the node knows the holders. For others, the members `prove` the
-    first block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0.
+    first block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0,
+    or as the node has `watched` them.
     """
     found: dict[ClaimId, VersionCopies] = {}
     for batch in batched(versions, BATCH_MAX):
         claims = tuple(version.claim for version in batch)
         reply = await link.ask(CopiesWithout(claims, tuple(without)) if without else Copies(claims), CopiesReply)
-        offline = reply.offline or (0,) * len(batch)  # a node that was started by an older capsa does not say
-        elsewhere = {claims[place] for place in reply.offloaded if place < len(claims)}
-        # A computer that was lost may not have sent all parts of a claim.
-        partial = {one.claim for one, blocks in zip(batch, reply.blocks, strict=False) if blocks < one.blocks}
-        safe = {claims[place] for place in reply.safe_on_targets if place < len(claims)}
-        for version, durable, wanted, silent in zip(batch, reply.durable, reply.wanted, offline, strict=True):
-            if wanted and version.claim not in partial:
-                away, offloaded = reply.away if silent else (), version.claim in elsewhere
-                found[version.claim] = VersionCopies(
-                    version,
-                    durable,
-                    wanted,
-                    silent,
-                    away,
-                    offloaded,
-                    counted=True,
-                    is_safe_on_targets=version.claim in safe,
-                )
-    unknown: defaultdict[NodeId, list[VersionEntry]] = defaultdict(list)
-    for version in versions:
-        if version.claim not in found and not prove:
-            found[version.claim] = VersionCopies(version, 0, 0)
-        elif version.claim not in found:
-            unknown[version.dot.device].append(version)
-    rule = await ask_copy_rule(link) if unknown else CopyRule()
-    for device, some in unknown.items():
-        own = await is_own(link, device, home=home)
-        for batch in batched(some, BATCH_MAX):
-            roots = Holdings()
-            counts = await roots.ask(link, [version.root for version in batch])
+        found |= _read_reply(reply, batch, counted=True)
+    unknown = [version for version in versions if version.claim not in found]
+    if prove or watched:
+        found |= await ask_watched(link, unknown, home=home)
+    if prove and unknown:
+        rule = await ask_copy_rule(link)
+        for batch in batched(unknown, BATCH_MAX):
+            counts = await Holdings().ask(link, [version.root for version in batch])
             for version, proven in zip(batch, counts, strict=True):
-                found[version.claim] = count_proven(version, proven, rule, own=own or device in roots.holders)
-    return [found[version.claim] for version in versions]
+                found[version.claim] = count_proven(version, proven, rule, found.get(version.claim))
+    return [found.get(version.claim) or VersionCopies(version, 0, 0) for version in versions]
+
+
+async def ask_watched(
+    link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId
+) -> dict[ClaimId, VersionCopies]:
+    """Return the copies of those versions that other computers than `home` stored, and that its node knows in full."""
+    found: dict[ClaimId, VersionCopies] = {}
+    with suppress(UnknownKindError):  # a node of an older capsa still runs
+        for batch in batched([version for version in versions if version.dot.device != home], BATCH_MAX):
+            reply = await link.ask(CountWatched(tuple(version.claim for version in batch)), CopiesReply)
+            found |= _read_reply(reply, batch, counted=False)
+    return found
+
+
+def _read_reply(reply: CopiesReply, versions: Sequence[VersionEntry], *, counted: bool) -> dict[ClaimId, VersionCopies]:
+    """Return the copies of those versions that the node knows in full, by their claims."""
+    offline = reply.offline or (0,) * len(versions)  # a node that was started by an older capsa does not say
+    offloaded, safe = set(reply.offloaded), set(reply.safe_on_targets)
+    # A computer that was lost may not have sent all parts of a claim.
+    partial = {one.claim for one, blocks in zip(versions, reply.blocks, strict=False) if blocks < one.blocks}
+    lines = zip(versions, reply.durable, reply.wanted, offline, strict=True)
+    return {
+        version.claim: VersionCopies(
+            version,
+            durable,
+            wanted,
+            silent,
+            reply.away if silent else (),
+            offloaded=place in offloaded,
+            counted=counted,
+            is_safe_on_targets=place in safe,
+        )
+        for place, (version, durable, wanted, silent) in enumerate(lines)
+        if wanted and version.claim not in partial
+    }
 
 
 async def ask_copy_rule(link: HomeLink) -> CopyRule:
@@ -141,14 +158,19 @@ async def ask_copy_rule(link: HomeLink) -> CopyRule:
     return (await link.ask(Greet(), Greeted)).copy_rule
 
 
-def count_proven(version: VersionEntry, proven: int, rule: CopyRule, *, own: bool) -> VersionCopies:
-    """Count proven copies. That of the device that added the version is wanted if that `is_own`, or answers.
+def count_proven(
+    version: VersionEntry, proven: int, rule: CopyRule, watched: VersionCopies | None = None
+) -> VersionCopies:
+    """Count proven copies. The wanted number does not depend on which computer stored the version, or on who answers.
 
-    Another device may be switched off. Nodes that do not answer do not count: they may never have had a copy.
+    Nodes that do not answer count only if the node has `watched` the version, and knows of their copies.
     """
-    goal = rule.goal(version.copies)
-    wanted = Redundancy(goal).wanted if own else goal
-    return VersionCopies(version, min(proven, wanted), wanted)
+    if watched is None:
+        wanted = Redundancy(rule.goal(version.copies)).wanted
+        return VersionCopies(version, min(proven, wanted), wanted)
+    # A proof beyond the known copies may be of a cached block, which replaces no offline copy.
+    present = min(proven, watched.wanted - watched.offline)
+    return replace(watched, version=version, durable=present + watched.offline)
 
 
 async def each_copies(
@@ -159,19 +181,20 @@ async def each_copies(
     home: NodeId,
     all_versions: bool = False,
     prove: bool = True,
+    watched: bool = False,
 ) -> AsyncIterator[VersionCopies]:
     """Yield the copies of all files below a prefix, in the order of their keys: of the current versions, or of all.
 
-    `prove` as for `ask_copies`.
+    `prove` and `watched` are as for `ask_copies`.
     """
     batch: list[VersionEntry] = []
     async for view in contents.scan_all(prefix) if all_versions else contents.scan(prefix):
         batch += view.versions if all_versions else view.versions[:1]
         if len(batch) >= BATCH_MAX:
-            for copies in await ask_copies(link, batch, home=home, prove=prove):
+            for copies in await ask_copies(link, batch, home=home, prove=prove, watched=watched):
                 yield copies
             batch.clear()
-    for copies in await ask_copies(link, batch, home=home, prove=prove):
+    for copies in await ask_copies(link, batch, home=home, prove=prove, watched=watched):
         yield copies
 
 

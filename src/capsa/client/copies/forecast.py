@@ -9,7 +9,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.copies.answers import Presence, ask_holders
-from capsa.client.copies.counts import VersionCopies, ask_copies, ask_copy_rule, count_proven
+from capsa.client.copies.counts import VersionCopies, ask_copies, ask_copy_rule, ask_watched, count_proven
 from capsa.client.copies.replication import ask_replication
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
@@ -43,14 +43,12 @@ class _Proof(Struct):
     version: VersionEntry
     now: int = LIST_MAX
     left: int = LIST_MAX
-    holders: set[bytes] = field(default_factory=set)
     is_lost: bool = False
     silent: set[str] = field(default_factory=set)
 
-    def remains(self, home: NodeId, rule: CopyRule) -> Remains:
-        """Return the result. All copies count: of a lost computer's file, even none may be wanted."""
-        own = self.version.dot.device in {home, *self.holders}
-        wanted = count_proven(self.version, self.left, rule, own=own).wanted
+    def remains(self, rule: CopyRule, watched: VersionCopies | None) -> Remains:
+        """Return the result. All copies count, also those beyond the wanted number."""
+        wanted = count_proven(self.version, self.left, rule, watched).wanted
         copies = VersionCopies(self.version, self.left, wanted)
         return Remains(copies, self.now > 0, self.is_lost, frozenset(self.silent))
 
@@ -108,7 +106,6 @@ async def prove_remains(
                 if presence is Presence.UNKNOWN:
                     proof.silent |= answers.silent_names(without)
                 proof.now, proof.left = min(proof.now, len(holders)), min(proof.left, len(holders.difference(without)))
-                proof.holders |= holders
 
     async def add(proof: _Proof, block: BlockId) -> None:
         waiting.append((proof, block))
@@ -131,4 +128,5 @@ async def prove_remains(
     await in_parallel(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])
     await ask()
     rule = await ask_copy_rule(link) if proofs else CopyRule()
-    return [proof.remains(home, rule) for proof in proofs]
+    watched = await ask_watched(link, versions, home=home)
+    return [proof.remains(rule, watched.get(proof.version.claim)) for proof in proofs]

@@ -17,8 +17,8 @@ from capsa.client.copies.counts import (
     VersionCopies,
     ask_copies,
     ask_copy_rule,
+    ask_watched,
     count_proven,
-    is_own,
 )
 from capsa.client.copies.replication import locate_versions
 from capsa.client.files.blocks import block_ids
@@ -63,9 +63,8 @@ async def count_holdings(link: HomeLink, version: VersionEntry, holdings: Holdin
     for known in await ask_copies(link, [version], home=home, prove=False) if holdings.sheds else ():
         if known.offloaded:  # only the node knows whether a copy in place of the home's is wanted
             return VersionCopies(version, min(holdings.least, known.wanted), known.wanted, offloaded=True)
-    device = version.dot.device
-    own = holdings.holders[device] > 0 or await is_own(link, device, home=home)
-    return count_proven(version, holdings.least, await ask_copy_rule(link), own=own)
+    watched = await ask_watched(link, [version], home=home)
+    return count_proven(version, holdings.least, await ask_copy_rule(link), watched.get(version.claim))
 
 
 async def prove_each(
@@ -86,7 +85,7 @@ async def prove_each(
         except LostConnectionError:  # the home's node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
-            return count_proven(version, 0, await ask_copy_rule(link), own=True)
+            return await count_holdings(link, version, Holdings(), home=home)
         except DiskError as error:
             return error
 
@@ -105,9 +104,8 @@ async def _count_on_targets(
         if not (known.targets or known.is_lost_at_nodes):
             raise unread[version]
         if known.is_lost_at_nodes or version.dot.device != home:
-            own = await is_own(link, version.dot.device, home=home)
             copies = 0 if known.is_lost_at_nodes else known.remote + (not known.watched)
-            counted.append(count_proven(version, copies, await ask_copy_rule(link), own=own))
+            counted.append(count_proven(version, copies, await ask_copy_rule(link)))
     return counted
 
 
@@ -210,12 +208,12 @@ class CopyVerifier:
     ) -> None:
         """Add the findings for up to `BATCH_MAX` pages, each given with its device and its claim."""
         known = await self._verify_claims([claim for _, claim, _ in batch])
-        others: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
-        for place, (device, _, block) in enumerate(batch):
+        others: defaultdict[NodeId, list[tuple[ClaimId, BlockId]]] = defaultdict(list)
+        for place, (device, claim, block) in enumerate(batch):
             if place in known:
                 found.add(known[place])
             else:
-                others[device].append(block)
+                others[device].append((claim, block))
         for device, blocks in others.items():
             await self._verify_blocks(found, blocks, device, copies)
 
@@ -238,10 +236,10 @@ class CopyVerifier:
 
     async def _walk(self, version: VersionEntry) -> VerifiedVersion:
         """Verify all blocks of a version that can be found; below a lost page, none can."""
-        found, batch = VerifiedVersion(version.key), list[BlockId]()
+        found, batch = VerifiedVersion(version.key), list[tuple[ClaimId, BlockId]]()
         try:
             async for block in block_ids(self._link, version, shape=self._shape):
-                batch.append(block)
+                batch.append((version.claim, block))
                 if len(batch) == LIST_MAX:
                     await self._verify_blocks(found, batch, version.dot.device, version.copies)
                     batch.clear()
@@ -254,10 +252,11 @@ class CopyVerifier:
         return found
 
     async def _verify_blocks(
-        self, found: VerifiedVersion, blocks: Sequence[BlockId], device: NodeId, copies: int
+        self, found: VerifiedVersion, blocks: Sequence[tuple[ClaimId, BlockId]], device: NodeId, copies: int
     ) -> None:
         for batch in batched(blocks, DEEP_MAX if self._deep else LIST_MAX):
-            reply = await self._ask(VerifyBlocks(tuple(batch), device, copies, self._deep, self._repair))
+            ids, claims = tuple(block for _, block in batch), tuple(dict.fromkeys(claim for claim, _ in batch))
+            reply = await self._ask(VerifyBlocks(ids, device, copies, self._deep, self._repair, claims))
             found.add(reply.findings)
 
     async def _ask(self, message: Verify | VerifyBlocks) -> Verified:

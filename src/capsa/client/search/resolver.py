@@ -57,7 +57,9 @@ class FoundLine(Struct, frozen=True):
 class Resolver:
     """Resolves lines by the catalog, its snapshots, and what the home's node says of their blocks."""
 
-    def __init__(self, link: HomeLink, contents: Contents, *, home: NodeId, now: float) -> None:
+    def __init__(self, link: HomeLink, contents: Contents, *, home: NodeId, now: float, watched: bool = False) -> None:
+        """`watched` is as for `ask_copies`."""
+        self._watched = watched
         self._link = link
         self._contents = contents
         self._home = home
@@ -71,7 +73,7 @@ class Resolver:
         versions = [_version_of(hit, views.get(hit.key)) for hit in hits]
         there = [one for hit, one in zip(hits, versions, strict=True) if one is not None and not hit.removed]
         removed = [one for hit, one in zip(hits, versions, strict=True) if one is not None and hit.removed]
-        copies = await ask_copies(self._link, there, home=self._home, prove=False) if there else []
+        copies = await ask_copies(self._link, there, home=self._home, prove=False, watched=self._watched)
         blocks = await ask_blocks(self._link, [BlockId(version.root) for version in removed]) if removed else []
         # What lies in the bin is in no snapshot, whose claims would keep it.
         shown = await self._snapshots_of(

@@ -405,6 +405,13 @@ class CopiesWithout(Message, frozen=True, array_like=True):
     nodes: Ids
 
 
+class CountWatched(Message, frozen=True, array_like=True):
+    """Ask as `Copies` does, for claims of the owner's other computers. The members are asked first, if that is due."""
+
+    code = 256
+    claims: Claims16
+
+
 class CopiesReply(Message, frozen=True, array_like=True):
     """Durable and wanted copies of each claim, the home's included; 0 are wanted of claims that are not counted here.
 
@@ -544,6 +551,7 @@ _REPLIES: Replies = {
     PublishHead: HeadPublished,
     Copies: CopiesReply,
     CopiesWithout: CopiesReply,
+    CountWatched: CopiesReply,
     Retire: Done,
     Reprieve: Done,
     EndClaims: Done,

@@ -75,6 +75,8 @@ class VerifyBlocks(Message, frozen=True, array_like=True):
     copies: Count
     deep: bool = False
     repair: bool = False
+    claims: Claims16 = ()
+    """The claims of the blocks, by which the node finds the holders that do not answer."""
 
 
 class Repairs(Message, frozen=True, array_like=True):

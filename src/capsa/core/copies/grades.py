@@ -6,13 +6,14 @@ node knows. So a command with keys makes a `FileCount`, and the node remembers i
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping, Set
 from enum import IntEnum
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
-from capsa.core.copies.holder_status import ClaimRange, HolderStatus, count_copies
+from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, count_copies
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
 from capsa.core.members.named_nodes import NamedNodes
@@ -114,14 +115,35 @@ def grade_own(status: CopyStatus, *, whole: bool = True) -> Grade:
     return Grade.ASLEEP if status.offline == away else Grade.SAFE
 
 
+def count_other(
+    claim: ClaimRange, held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus], *, home: NodeId
+) -> CopyStatus:
+    """Count the copies of a claim of another `home` of the owner, as that home does (`count_copies`).
+
+    The home's own copy counts like any other: as offline while the home is silent, and as missing once it is lost.
+    """
+    home_status = statuses.get(home, HolderStatus.LOST)
+    if home_status is HolderStatus.LOST:
+        claim = replace(claim, offloaded=True)
+    found = count_copies([claim], {node: bits for node, bits in held.items() if node != home}, statuses)[claim.claim]
+    return replace(found, offline=found.offline + (found.at_home and home_status in SILENT))
+
+
 def grade_other(
-    claim: ClaimRange, held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus], *, home: NodeId, me: NodeId
+    claim: ClaimRange,
+    held: Mapping[NodeId, int],
+    statuses: Mapping[NodeId, HolderStatus],
+    *,
+    home: NodeId,
+    me: NodeId,
+    computers: Set[NodeId] = frozenset(),
 ) -> Grade:
     """Grade a claim of another `home` of the owner, by the blocks that nodes have (as for `count_copies`).
 
-    The home's own copy is not missed: that computer may be lost for good.
+    `computers` are the owner's other computers, which give the same grade. The copy of a home that is not among them
+    is not missed: that home was revoked, and its claims are counted in full when they are inherited.
     """
-    every, statuses = ((1 << claim.blocks) - 1) << claim.first, {**statuses, me: HolderStatus.PRESENT}
+    every, statuses = claim.bits, {**statuses, me: HolderStatus.PRESENT}
     counting = {node for node in held if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST}
 
     def have_all(nodes: Iterable[NodeId]) -> bool:
@@ -136,10 +158,12 @@ def grade_other(
         # A home without a local copy wants no further one, if its only copy is on this computer.
         is_as_asked = claim.copies == 1 and statuses.get(home) is HolderStatus.PRESENT and have_all(counting - {home})
         return Grade.ALONE if claim.copies and not is_as_asked else Grade.UNCOPIED
-    if count_copies([claim], {node: held[node] for node in counting - {home}}, statuses)[claim.claim].under_replicated:
+    counted = claim if home in computers else replace(claim, offloaded=True, shed=True)
+    if (copies := count_other(counted, held, statuses, home=home)).under_replicated:
         return Grade.SHORT
-    answering = (node for node in counting - {me} if statuses[node] is HolderStatus.PRESENT)
-    return Grade.SAFE if have_all(answering) else Grade.ASLEEP
+    answering = {node for node in counting if statuses[node] is HolderStatus.PRESENT}
+    readers = {me, *(computers & answering if copies.offline else ())}
+    return Grade.SAFE if all(have_all(answering - {reader}) for reader in readers) else Grade.ASLEEP
 
 
 def rest_after(seconds: float) -> float:
@@ -279,6 +303,10 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """The heads of the lost catalogs that the owner has acknowledged on this computer."""
     coverage: TargetCoverage | None = None
     """None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
+    watched_short: Count = 0
+    """How many claims of the owner's other computers lack copies; 0 if the summary was asked for `at_once`."""
+    awaits_writer: bool = False
+    """Whether missing copies wait for the offline computer that stored the data."""
 
     @property
     def targets(self) -> TargetCoverage:

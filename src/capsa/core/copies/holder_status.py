@@ -41,6 +41,11 @@ class ClaimRange(Struct, frozen=True, gc=False):
     shed: bool = False
 
     @property
+    def bits(self) -> int:
+        """Return the blocks as bits by their index."""
+        return ((1 << self.blocks) - 1) << self.first
+
+    @property
     def redundancy(self) -> Redundancy:
         """Return the copies that each block should have."""
         return Redundancy(self.copies, at_home=not self.offloaded, shed=self.shed)

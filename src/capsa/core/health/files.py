@@ -248,7 +248,7 @@ def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
         return FileJudgment(Safety.WORKING, Situation.PAUSED_BY_OWNER, is_problem=True)
     if full := tuple(dict.fromkeys(one.name for one in status.refusing)):
         return FileJudgment(Safety.RISK, Situation.HOLDERS_FULL, is_problem=True, names=full)
-    if facts.silent and wanted > status.alive:
+    if facts.silent and (wanted > status.alive or facts.summary.awaits_writer):
         return _judge_waiting(Situation.AWAITING_HOLDERS, facts.silent, is_problem=True)
     if wanted > facts.others:
         return FileJudgment(Safety.WORKING, Situation.TOO_FEW_MEMBERS, is_problem=True)

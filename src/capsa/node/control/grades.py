@@ -10,7 +10,7 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.core.control.claims import BATCH_SIZE
-from capsa.core.control.commands import Done
+from capsa.core.control.commands import CopiesReply, CountWatched, Done
 from capsa.core.copies import grades as g
 from capsa.core.copies.grades import Grade, Marks, Replication, grade_own, rest_after
 from capsa.core.copies.holder_status import SILENT, HolderStatus
@@ -22,6 +22,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import CatalogHandlers
+from capsa.node.copies.census import WatchedCopies
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_nodes
@@ -69,6 +70,7 @@ class GradeHandlers(Component):
         self.handlers: Handlers = {
             g.SummarizeGrades: self._tell,
             g.GradeClaims: self._grade,
+            CountWatched: self._count_watched,
             g.KeepCount: self._keep,
             g.AcknowledgeCatalogs: self._acknowledge,
         }
@@ -82,7 +84,21 @@ class GradeHandlers(Component):
         # A computer that answers has all parts that its head needs.
         await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
         summary = await self._find_summary()
-        return replace(summary, searching=summary.searching or not recent), ()
+        short = await self._census.count_short()
+        return replace(summary, searching=summary.searching or not recent, watched_short=short), ()
+
+    async def _count_watched(self, session: Session, message: CountWatched, payload: memoryview) -> Answer:
+        await self._census.catch_up(doubtful=False)
+        counted = await self._census.count(message.claims)
+        found = [counted.get(claim, WatchedCopies()) for claim in message.claims]
+        return CopiesReply(
+            durable=tuple(one.status.durable for one in found),
+            wanted=tuple(one.status.wanted for one in found),
+            offline=tuple(one.status.offline for one in found),
+            away=tuple(self._liveness.away({node for one in found for node in one.silent})),
+            offloaded=tuple(place for place, one in enumerate(found) if one.is_offloaded),
+            blocks=tuple(one.blocks for one in found),
+        ), ()
 
     async def _find_summary(self) -> g.GradeSummary:
         kept, statuses, faults = await self._last_count.recall(), self._liveness.holders(), self._census.faults()
@@ -137,6 +153,7 @@ class GradeHandlers(Component):
             unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
             acknowledged=kept.acknowledged,
             coverage=coverage,
+            awaits_writer=any(statuses.get(fault.home) is HolderStatus.OFFLINE for fault in lacking),
         )
 
     async def _find_coverage(self, wants_copies: bool) -> tuple[g.TargetCoverage, bool]:

@@ -84,6 +84,7 @@ class Verifier(Component):
         self._damage = replication.damage
         self._replicator = replication.replicator
         self._orphans = replication.orphans
+        self._census = replication.census
         self._orphaned = False
         """Whether copies are missing that only holders can make, and `repair` asked for them."""
         self.handlers: Handlers = {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
@@ -187,7 +188,7 @@ class Verifier(Component):
     # --- what another device stored
 
     async def _verify_blocks(self, session: Session, message: VerifyBlocks, payload: memoryview) -> Answer:
-        """Ask all nodes. A node that is offline counts for blocks that it should hold.
+        """Ask all nodes. A node that is offline counts by the device's receipts, else for blocks that it should hold.
 
         As many copies are wanted as holders keep: if the device is lost, another node makes up for it.
         """
@@ -208,10 +209,23 @@ class Verifier(Component):
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
             block.offline |= offline & {device, *preferring(block.id, block.held | offline)[:copies]}
+        await self._apply_receipts(blocks, message.claims, offline)
         # Without members, nobody else brings back what a recovered computer stored and only a target has.
         await self._seek(blocks, repair=message.repair and self._relies_on_targets)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
         return self._reply(blocks, found.sampled), ()
+
+    async def _apply_receipts(self, blocks: Sequence[_Block], claims: Sequence[bytes], offline: set[NodeId]) -> None:
+        """Replace what was assumed of blocks by what their home has reported, if it has."""
+        if not offline and all(len(block.held) > block.redundancy.copies for block in blocks):
+            return
+        await self._census.catch_up(doubtful=False)
+        located = await self._census.locate(claims, {block.id for block in blocks})
+        for block in (block for block in blocks if block.id in located):
+            holders, is_shed = located[block.id]
+            block.redundancy = replace(block.redundancy, shed=is_shed)
+            if block.held or holders & offline:  # receipts may be outdated, so they never make a block count as lost
+                block.offline = (block.offline - offline) | (holders & offline)
 
     # --- both
 

@@ -3,6 +3,8 @@
 The node has no receipts for them. It fetches their claim parts from the members and keeps them in its store, so that it
 misses what all members lose later. Members are taken at their word, which costs them no reading: most of the blocks are
 not here to check a proof against. They are asked again only for parts whose sums changed. Nothing is repaired here.
+
+What the silent members have is learnt from the owner's other computers (`capsa.core.copies.watched`).
 """
 
 from __future__ import annotations
@@ -12,22 +14,27 @@ import logging
 import math
 from collections.abc import AsyncIterator, Mapping, Sequence, Set
 from contextlib import asynccontextmanager
+from itertools import product
 from typing import Final
 
 import apsw
-from msgspec import Struct, field
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.grades import Grade, Replication, grade_other, rest_after
-from capsa.core.copies.holder_status import ClaimRange, HolderStatus, bits_of, count_copies
+from capsa.core.copies.grades import Grade, Replication, count_other, grade_other, rest_after
+from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, bits_of, count_copies
 from capsa.core.copies.inventories import unpack_sums
 from capsa.core.copies.locations import ClaimSpan
+from capsa.core.copies.redundancy import CopyStatus, worst
+from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.members.features import SUMS
-from capsa.core.messages import SUMMED_MAX, Find, Found, GetPartSums, PartSums
-from capsa.errors import CapsaError, ProtocolError
+from capsa.core.members.features import GROWTH, SUMS
+from capsa.core.messages import SILENT_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
+from capsa.errors import CapsaError, ProtocolError, RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts, list_parts
 from capsa.node.copies.releases import PendingReleases
@@ -39,10 +46,12 @@ from capsa.runtime import loop_time, wait_at_most
 _log = logging.getLogger(__name__)
 _MEMBER_SECONDS: Final = 600.0
 """For all questions to one member: its list may never end."""
+_LACKING: Final = (Grade.SHORT, Grade.ALONE)
 _PASSED_MAX: Final = 1 << 18
 _RANGES: Final = """
 CREATE TABLE ranges(claim BLOB, part BLOB, first INTEGER, blocks INTEGER, copies INTEGER, PRIMARY KEY(claim, part))
-    WITHOUT ROWID
+    WITHOUT ROWID;
+CREATE TABLE short(part BLOB, claim BLOB, PRIMARY KEY(part, claim)) WITHOUT ROWID
 """
 _ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON claim = asked.value"
 
@@ -54,20 +63,18 @@ class Fault(Struct, frozen=True):
     grade: Grade
     copies: int
     holders: str
-
-
-class _Part(Struct):
-    """A claim part. Blocks are bits, by their index.
-
-    By the copies that they want: the blocks that are `claimed`, without so many `released` claims. By node: the blocks
-    that it `held`, and its sum of them at that time.
-    """
-
     home: NodeId
-    claimed: dict[int, int] = field(default_factory=dict)
-    released: int = -1
-    held: dict[NodeId, int] = field(default_factory=dict)
-    sums: dict[NodeId, int | None] = field(default_factory=dict)
+
+
+class WatchedCopies(Struct, frozen=True):
+    """The copies of a watched claim."""
+
+    status: CopyStatus = CopyStatus(0, 0)
+    blocks: int = 0
+    """How many of its blocks are known."""
+    is_offloaded: bool = False
+    silent: frozenset[NodeId] = frozenset()
+    """The holders that do not answer, and whose copies count."""
 
 
 class Census(Component):
@@ -80,7 +87,10 @@ class Census(Component):
         self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not look for copies")
         self._ranges: Database | None = None
         """The claims of the parts, in a temporary database: they may be millions."""
-        self._parts: dict[bytes, _Part] = {}
+        self._parts: dict[bytes, WatchedPart] = {}
+        self._short: dict[bytes, list[Fault]] = {}
+        """The faults by which the table `short` was filled, by part."""
+        self._counting = asyncio.Lock()
         self._passed = set[bytes]()
         """Parts that members listed, and that are not to be watched."""
         self._met = set[NodeId]()
@@ -89,6 +99,8 @@ class Census(Component):
         self._heads: dict[NodeId, bytes] = {}
         self._tried = set[NodeId]()
         """The digests of the other computers' heads, and the nodes that were there, when the last look began."""
+        self._missed: list[NodeId] = []
+        """The members that did not answer then."""
         self._looked_at = self._asked_all_at = self._rest_until = -math.inf
         self.heard: dict[NodeId, bytes | None] = {}
         """The nodes that answered the last look; computers of the owner with the digest of their head before it."""
@@ -112,9 +124,12 @@ class Census(Component):
         """
         if not self.other_heads():
             return True
-        doubtful = doubtful or bool(self.faults()) or self._tried != self.heard.keys()
+        faults = self.faults()
+        doubtful = doubtful or bool(faults) or self._tried != self.heard.keys()
         pause = self._timing.confirm_returned if doubtful else self._timing.confirm
-        changed = not self._is_recent() or self._there() - (self._tried - self._met)
+        if any(fault.grade in _LACKING and fault.home in self.heard for fault in faults) and not self.unanswered():
+            pause = min(pause, self._timing.hedge)  # that home is making the copies, and counts them at once
+        changed = not self._is_recent() or self._there() - (self._tried - self._met) or self._absent() != self._missed
         if (changed or loop_time() >= self._looked_at + pause) and loop_time() >= self._rest_until:
             if self._idle.is_set():
                 self._idle.clear()
@@ -142,6 +157,9 @@ class Census(Component):
     def _there(self) -> set[NodeId]:
         return set(self._peers.liveness.present()).intersection(self._peers.links.within_reach())
 
+    def _absent(self) -> list[NodeId]:
+        return sorted(node for node, status in self._peers.liveness.holders().items() if status in SILENT)
+
     # --- what is known
 
     def __len__(self) -> int:
@@ -150,14 +168,47 @@ class Census(Component):
     def faults(self) -> list[Fault]:
         """Return what is not safe. The claims of a part that want the same copies are graded as one."""
         statuses, faults, rule = self._peers.liveness.holders(), [], self._storage.copy_rule(self._config.owner)
+        me, computers = self._config.node, self._peers.members.other_computers()
         for digest, part in sorted(self._parts.items()):
-            for copies, claimed in zip(map(rule.goal, part.claimed), part.claimed.values(), strict=True):
-                held = {node: bits | ~claimed for node, bits in part.held.items()}
-                together = ClaimRange(ClaimId(b""), 0, claimed.bit_length(), copies)
-                if grade := grade_other(together, held, statuses, home=part.home, me=self._config.node):
+            groups = (group for copies, bits in part.claimed.items() for group in part.groups(bits, rule.goal(copies)))
+            for claimed, together in groups:
+                held = {node: bits | ~claimed for node, bits in part.holders(statuses).items()}
+                if grade := grade_other(together, held, statuses, home=part.home, me=me, computers=computers):
                     holders = (f"{node.hex()} {statuses.get(node)} {bits:x}" for node, bits in sorted(held.items()))
-                    faults.append(Fault(digest, grade, copies, " ".join(holders)))
+                    faults.append(Fault(digest, grade, together.copies, " ".join(holders), part.home))
         return faults
+
+    async def count_short(self) -> int:
+        """Return how many claims of the owner's other computers lack copies. Only changed parts are counted again."""
+        async with self._counting:
+            computers, faulty = self._peers.members.other_computers(), dict[bytes, list[Fault]]()
+            for fault in self.faults():
+                if fault.grade > Grade.ASLEEP and fault.home in computers:
+                    faulty.setdefault(fault.part, []).append(fault)
+            for digest in sorted(faulty.keys() | self._short.keys()):
+                if faulty.get(digest) != self._short.get(digest):
+                    await self._on_disk(
+                        self._index_short, digest, await self._short_in(digest) if digest in faulty else []
+                    )
+            self._short = faulty
+            if not faulty or self._ranges is None:
+                return 0
+            return int(str((await self._on_disk(self._ranges.rows, "SELECT count(DISTINCT claim) FROM short"))[0][0]))
+
+    async def _short_in(self, digest: bytes) -> list[bytes]:
+        part = await self._storage.readable_part(digest)
+        counted = await self.count([item.claim for item in part.items] if part else [], only_part=digest)
+        return [claim for claim, copies in counted.items() if copies.status.under_replicated]
+
+    def _index_short(self, digest: bytes, claims: Sequence[bytes]) -> None:
+        ranges = self._ranges
+        assert ranges is not None
+
+        def rewrite() -> None:
+            ranges.rows("DELETE FROM short WHERE part=?", digest)
+            ranges.each("INSERT INTO short VALUES(?,?)", [(digest, claim) for claim in claims])
+
+        ranges.write(rewrite)
 
     def keepers(self) -> set[NodeId]:
         """Return the nodes that have some of the blocks."""
@@ -165,33 +216,67 @@ class Census(Component):
 
     async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Replication, int]]:
         """Return how those of these claims that are watched are replicated, and the number of their known blocks."""
-        rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
+        ranges, me = await self._ranges_of(claims), self._config.node
         statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Replication, int]]()
-        members = dict.fromkeys((self._config.node, *self._peers.members.others()), HolderStatus.OFFLINE)
+        members = dict.fromkeys((me, *self._peers.members.others()), HolderStatus.OFFLINE)
+        rule, computers = self._storage.copy_rule(self._config.owner), self._peers.members.other_computers()
+        for _, part, claimed in ranges:
+            one = ClaimRange(claimed.claim, claimed.first, claimed.blocks, rule.wanted(claimed.copies))
+            enough = replace(claimed, copies=rule.goal(claimed.copies))
+            grade = grade_other(enough, part.holders(statuses), statuses, home=part.home, me=me, computers=computers)
+            waived = one.copies - enough.copies
+            elsewhere = {node: bits for node, bits in part.held.items() if node != part.home}
+            remote = count_copies([one], elsewhere, members)[one.claim].durable - 1
+            before, known = found.get(one.claim, (Replication(grade, remote), 0))
+            found[one.claim] = (
+                Replication(max(before.grade, grade), min(before.remote, remote), one.copies, waived=waived),
+                known + one.blocks,
+            )
+        return found
+
+    async def count(self, claims: Sequence[bytes], *, only_part: bytes = b"") -> dict[bytes, WatchedCopies]:
+        """Return the copies of those of these claims that are watched and live, as their homes count them."""
+        ranges, found = await self._ranges_of(claims), dict[bytes, WatchedCopies]()
+        statuses = {**self._peers.liveness.holders(), self._config.node: HolderStatus.PRESENT}
         rule = self._storage.copy_rule(self._config.owner)
-        for claim, digest, *numbers in rows:
-            if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest)):
-                first, blocks, copies = (int(str(number)) for number in numbers)
-                one = ClaimRange(ClaimId(claim), first, blocks, rule.wanted(copies))
-                enough = replace(one, copies=rule.goal(copies))
-                grade = grade_other(enough, part.held, statuses, home=part.home, me=self._config.node)
-                waived = one.copies - enough.copies
-                elsewhere = {node: bits for node, bits in part.held.items() if node != part.home}
-                remote = count_copies([one], elsewhere, members)[one.claim].durable - 1
-                worst, known = found.get(claim, (Replication(grade, remote), 0))
-                found[claim] = (
-                    Replication(max(worst.grade, grade), min(worst.remote, remote), one.copies, waived=waived),
-                    known + blocks,
-                )
+        for digest, part, one in ranges:
+            if not one.bits & part.claimed.get(one.copies, 0) or only_part not in (b"", digest):
+                continue
+            held = {node: bits for node, bits in part.holders(statuses).items() if bits & one.bits}
+            status = count_other(replace(one, copies=rule.goal(one.copies)), held, statuses, home=part.home)
+            before = found.get(one.claim, WatchedCopies(status, is_offloaded=True))
+            found[one.claim] = WatchedCopies(
+                worst((before.status, status if held else CopyStatus(0, status.wanted))),
+                before.blocks + one.blocks,
+                before.is_offloaded and one.offloaded,
+                before.silent.union(node for node in held if statuses.get(node) in SILENT),
+            )
+        return found
+
+    async def locate(self, claims: Sequence[bytes], blocks: Set[BlockId]) -> dict[BlockId, tuple[set[NodeId], bool]]:
+        """Return the holders of some blocks of claims, and whether each is shed, if the home's receipts are known."""
+        statuses, found = self._peers.liveness.holders(), dict[BlockId, tuple[set[NodeId], bool]]()
+        for digest, known, one in await self._ranges_of(claims):
+            if known.has_receipts and (part := await self._storage.readable_part(digest)):
+                held = known.holders(statuses).items()
+                for index, block in enumerate(part.ids[one.first : one.first + one.blocks], one.first):
+                    if block in blocks:
+                        found[block] = {node for node, bits in held if bits >> index & 1}, one.shed
+            if len(found) == len(blocks):
+                break
         return found
 
     async def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
         """Return all spans of those claims that are watched."""
+        return [ClaimSpan(one.claim, digest, one.first, one.blocks) for digest, _, one in await self._ranges_of(claims)]
+
+    async def _ranges_of(self, claims: Sequence[bytes]) -> list[tuple[bytes, WatchedPart, ClaimRange]]:
+        """Return the blocks that claims have in watched parts, each range with the part and its digest."""
         rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
         return [
-            ClaimSpan(claim, digest, int(str(first)), int(str(blocks)))
-            for claim, digest, first, blocks, _ in rows
-            if isinstance(claim, bytes) and isinstance(digest, bytes) and digest in self._parts
+            (digest, part, part.range_of(ClaimId(claim), *(int(str(number)) for number in numbers)))
+            for claim, digest, *numbers in rows
+            if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest))
         ]
 
     def claimed_blocks(self) -> dict[bytes, int]:
@@ -210,12 +295,24 @@ class Census(Component):
                     )
                     known.sums.pop(node, None)
 
+    async def tell_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
+        """Tell another computer of the owner what is known here; `RefusedError` for any other node."""
+        if self._peers.members.roster.owner_of(session.peer.node) != self._config.owner:
+            raise RefusedError("Only the computers of this node's owner may ask where its copies are.")
+        parts = [self._parts.get(digest) or await self._on_disk(self._read_own, digest) for digest in message.parts]
+        return PartHolders(tuple(part.report(message.nodes) if part else None for part in parts)), ()
+
+    def _read_own(self, digest: bytes) -> WatchedPart | None:
+        claims = self._state.copies.claims_of(digest)
+        return WatchedPart.at_home(self._config.node, claims, self._state.copies.held(digest)) if claims else None
+
     # --- asking
 
     async def _look(self) -> None:
         try:
             began, heads, there = loop_time(), self.other_heads(), self._there()
             met, self._met = self._met, set()
+            absent = self._absent()
             everything = began >= self._asked_all_at + self._timing.confirm
             lists: dict[NodeId, set[bytes]] = {}
             for node in sorted(there):
@@ -231,9 +328,12 @@ class Census(Component):
                     heard.add(node)
             for node in there - heard:
                 await self._ask(node, set(), set())
+            due = here if everything or met or absent != self._missed else changed | faulty
+            await self._share_knowledge(sorted(due), heard, absent)
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
+            self._missed = absent
             self._asked_all_at = began if everything else self._asked_all_at
             self._rest_until = loop_time() + min(rest_after(loop_time() - began), self._timing.confirm_returned)
         finally:
@@ -277,7 +377,7 @@ class Census(Component):
             first += len(item.ids)
         if known is None:
             await self._on_disk(self._index, lines)
-        self._parts[digest] = replace(known or _Part(part.home), claimed=claimed, released=len(released))
+        self._parts[digest] = replace(known or WatchedPart(part.home), claimed=claimed, released=len(released))
 
     def _index(self, lines: Sequence[Sequence[apsw.SQLiteValue]]) -> None:
         if (ranges := self._ranges) is None:
@@ -322,6 +422,34 @@ class Census(Component):
         if not isinstance(reply := await self._peers.links.ask(node, Find(ids)), Found):
             raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
         return bits_of(reply.indexes)
+
+    async def _share_knowledge(self, digests: Sequence[bytes], heard: Set[NodeId], absent: Sequence[NodeId]) -> None:
+        """Ask the home of each part for its report; if the home gives none, ask all the owner's computers."""
+        computers, unreported = sorted(self._peers.members.other_computers() & heard), set(digests)
+        for node in computers:
+            own = [digest for digest in digests if self._parts[digest].home == node]
+            unreported -= await self._ask_for_reports(node, own, absent)
+        for node in computers if absent else ():
+            await self._ask_for_reports(node, sorted(unreported), absent)
+        for part in (self._parts[digest] for digest in unreported):
+            if part.home in heard:
+                part.assume_shed()
+
+    async def _ask_for_reports(self, node: NodeId, digests: Sequence[bytes], absent: Sequence[NodeId]) -> set[bytes]:
+        """Learn what a computer knows of parts; return those on which it has reported."""
+        reported = set[bytes]()
+        if not self._peers.features.can(node, GROWTH):  # capsa 0.1.0
+            return reported
+        async with _patiently(node):
+            for some, nodes in product(batched(digests, SUMMED_MAX), [*batched(absent, SILENT_MAX)] or [[]]):
+                reply = await self._peers.links.ask(node, GetPartHolders(tuple(some), tuple(nodes)))
+                if not isinstance(reply, PartHolders) or len(reply.reports) != len(some):
+                    raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
+                for digest, report in zip(some, reply.reports, strict=True):
+                    if report is not None:
+                        self._parts[digest].learn(report, nodes, sender=node)
+                        reported.add(digest)
+        return reported
 
     async def _learn_releases(self, digests: Set[bytes], nodes: Sequence[NodeId]) -> None:
         """Ask whether the claims of these parts were released while this node was off."""

@@ -226,6 +226,10 @@ class CopyRecords:
         """Return the nodes that have blocks of a part, as far as is known, and which."""
         return self._held(self._number(digest))
 
+    def claims_of(self, digest: bytes) -> list[ClaimRange]:
+        """Return the live claims of a part; none if it is not counted here."""
+        return [_range(line) for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
+
     @contextmanager
     def asking(self) -> Iterator[OpenQuestion]:
         """Find out which answers are outdated when they are noted. Begin before nodes are asked."""

@@ -22,7 +22,7 @@ EXPLANATION: Final = (
     "is enough."
 )
 EXAMPLES: Final = (
-    ("capsa wait", "wait until all files that this computer is responsible for have all their copies"),
+    ("capsa wait", "wait until all your files have all their copies"),
     ("capsa wait backups/shop.sql --timeout 1h", "wait for one file, for at most an hour"),
 )
 
@@ -36,7 +36,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Wait for the copies of some files, or of all that this home counts; `FEWER_COPIES` if the time is up first."""
+    """Wait for the copies of some files, or of all; `FEWER_COPIES` if the time is up first."""
     timeout = None if options.timeout is None else parse_duration(options.timeout)
     keys = list(dict.fromkeys(spellings(key) for key in options.keys))
 

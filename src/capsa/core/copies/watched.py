@@ -1,0 +1,93 @@
+"""What a node knows of a claim part that another computer of its owner stored, and how these computers share that.
+
+Each computer asks the nodes that answer. For the silent ones, it takes the receipts of the part's home; while that is
+silent too, it adds up what the owner's computers remember. So all of them count from the same facts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Self
+
+from msgspec import Struct, field
+
+from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import PartReport
+
+
+class WatchedPart(Struct):
+    """A claim part and its holders. Blocks are bits, by their index."""
+
+    home: NodeId
+    claimed: dict[int, int] = field(default_factory=dict)
+    """The blocks of the live claims, by the number of copies that these name."""
+    released: int = -1
+    """How many released claims `claimed` leaves out."""
+    held: dict[NodeId, int] = field(default_factory=dict)
+    sums: dict[NodeId, int | None] = field(default_factory=dict)
+    """Each node's sum of its blocks, when it last told which it has."""
+    offloaded: int = 0
+    shed: int = 0
+    has_receipts: bool = False
+    """This field and the two before it are as in `PartReport`."""
+
+    @classmethod
+    def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
+        """Return a part as its home knows it."""
+        offloaded = sum(claim.bits for claim in claims if claim.offloaded)
+        shed = sum(claim.bits for claim in claims if claim.shed)
+        return cls(home, held=dict(receipts), offloaded=offloaded, shed=shed, has_receipts=True)
+
+    def report(self, nodes: Sequence[bytes]) -> PartReport:
+        """Return what to tell a computer that cannot ask these nodes."""
+        held = tuple(_pack(self.held.get(NodeId(node), 0)) for node in nodes)
+        return PartReport(held, _pack(self.offloaded), _pack(self.shed), self.has_receipts)
+
+    def learn(self, report: PartReport, nodes: Sequence[NodeId], *, sender: NodeId) -> None:
+        """Take a report on silent nodes. That of the home replaces what was known; any other adds to it."""
+        is_from_home = sender == self.home
+        if is_from_home:
+            self.offloaded = self.shed = 0
+        self.offloaded |= _unpack(report.offloaded)
+        self.shed |= _unpack(report.shed) & self.offloaded
+        self.has_receipts |= report.has_receipts
+        for node, packed in zip(nodes, report.held, strict=False):
+            known = self.held.pop(node, 0)
+            self.sums.pop(node, None)  # so that the node is asked itself when it is back
+            if bits := _unpack(packed) | (0 if is_from_home else known):
+                self.held[node] = bits
+
+    def assume_shed(self) -> None:
+        """Assume that the home wants no local copy of the blocks that it lacks: it answers, but gives no report."""
+        self.offloaded = self.shed = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
+
+    def holders(self, statuses: Mapping[NodeId, HolderStatus]) -> Mapping[NodeId, int]:
+        """Return the blocks of each node. A silent home that nobody has asked has the blocks that it has sent out."""
+        if self.home in self.held or statuses.get(self.home) not in SILENT:
+            return self.held
+        sent = 0
+        for bits in self.held.values():
+            sent |= bits
+        return {**self.held, self.home: sent & ~self.offloaded}
+
+    def range_of(self, claim: ClaimId, first: int, blocks: int, copies: int) -> ClaimRange:
+        """Return the blocks of a claim as the home counts them."""
+        return self._kept_as(ClaimRange(claim, first, blocks, copies).bits, claim, first, blocks, copies)
+
+    def groups(self, claimed: int, copies: int) -> Iterator[tuple[int, ClaimRange]]:
+        """Split `claimed` blocks by how the home keeps them; yield each group with a range that spans it."""
+        for kept in (~self.offloaded, self.offloaded & ~self.shed, self.shed):
+            if bits := claimed & kept:
+                yield bits, self._kept_as(bits, ClaimId(b""), 0, bits.bit_length(), copies)
+
+    def _kept_as(self, bits: int, claim: ClaimId, first: int, blocks: int, copies: int) -> ClaimRange:
+        return ClaimRange(claim, first, blocks, copies, bool(bits & self.offloaded), bool(copies and bits & self.shed))
+
+
+def _pack(bits: int) -> bytes:
+    return bits.to_bytes((bits.bit_length() + 7) // 8, "little")
+
+
+def _unpack(packed: bytes) -> int:
+    return int.from_bytes(packed, "little")
