@@ -15,6 +15,7 @@ from capsa.api.backup.order import BackupSummary
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
+from capsa.api.catalog.conflicts import acknowledge_conflicts
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.catalog.lookup import refuse_caps, view_now
 from capsa.api.copies import compaction, holders, offload
@@ -476,9 +477,13 @@ class AsyncClient(OpenHome):
     async def acknowledge(self, folder: str = "") -> int:
         """Confirm that the deletions and changes so far were intended, in one stored folder or in all.
 
-        Returns how many deleted or changed files in other folders are still reported.
+        This also accepts the current versions of files with a `conflict`. Returns how many deleted or changed files in
+        other folders are still reported.
         """
-        return await confirm_changes(await self._unlocked(), folder)
+        connection = await self._unlocked()
+        left = await confirm_changes(connection, folder)
+        await acknowledge_conflicts(connection, folder)
+        return left
 
     async def acknowledge_lost_catalogs(self) -> list[str]:
         """Accept that the catalogs of revoked computers are lost, and return the names of these computers."""

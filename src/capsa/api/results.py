@@ -51,9 +51,9 @@ class File(Struct, frozen=True):
     """A stored file, link or empty folder, in one version.
 
     `size` in bytes. `cap` is a secret that lets anybody read this version; it is left out of the representation.
-    `copies` is None where this computer's node does not know: another device stored the file. If it is `offloaded`, all
-    copies are on other computers. `version` is the permanent id of this version. The cap of a `movable` one ends when
-    it is moved to another pack, unless it is shared.
+    `copies` is None where this computer's node does not know them, as for some files of other devices. If it is
+    `offloaded`, all copies are on other computers. `version` is the permanent id of this version. The cap of a
+    `movable` one ends when it is moved to another pack, unless it is shared.
     """
 
     key: str
@@ -67,6 +67,8 @@ class File(Struct, frozen=True):
     offloaded: bool = False
     version: str = ""
     movable: bool = False
+    conflict: bool = False
+    """Whether another computer wrote a different version at the same time, and the conflict is not resolved yet."""
 
     def __repr__(self) -> str:
         return f"File(key={self.key!r}, kind={self.kind!r}, size={self.size})"
@@ -575,6 +577,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_
         copies is not None and copies.offloaded,
         version_id(version) if with_id else "",
         version.packing is not None and version.packing.movable,
+        copies is not None and copies.is_in_conflict,
     )
 
 

@@ -7,17 +7,18 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from capsa.api.catalog.lookup import find_version, find_view
+from capsa.api.catalog.lookup import find_history, find_view
 from capsa.api.home.connection import HomeConnection, Unlock
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import link_to_node
 from capsa.api.results import File, Listing, Version, VersionCopies, file_of
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
-from capsa.client.catalog.versions import number_versions, version_id
-from capsa.client.copies.counts import ask_copies, each_copies
+from capsa.client.catalog.versions import number_versions, pick, version_id
+from capsa.client.copies.counts import ask_copies, each_copies, with_conflicts
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.live import Siblings
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import Spellings, prefix_spellings, spellings
 from capsa.errors import UsageError
 
@@ -63,11 +64,11 @@ async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, aft
         beyond = max(keys.low, KeyRange.under(after).high or "")
         keys = KeyRange(beyond, keys.high) if is_folder else keys.after(after)
     cursor = contents.live(keys)
-    versions: list[VersionEntry] = []
+    views: list[KeyView] = []
     folders: list[str] = []
     last = ""
     while (view := await contents.drive(cursor.next_key())) is not None:
-        if len(versions) + len(folders) == limit:
+        if len(views) + len(folders) == limit:
             break
         name, found, _ = view.key[len(begin) :].partition(delimiter) if delimiter else ("", "", "")
         if found:
@@ -76,15 +77,19 @@ async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, aft
             cursor.skip_to(KeyRange.under(last).high or "")
         else:
             last = view.key
-            versions.append(view.versions[0])
-    copies = await ask_copies(connection.link, versions, home=connection.home.node, prove=False)
+            views.append(view)
+    versions = [one.versions[0] for one in views]
+    copies = with_conflicts(await ask_copies(connection.link, versions, home=connection.home.node, prove=False), views)
     return Listing(tuple(file_of(one.version, one) for one in copies), tuple(folders), last if view else None)
 
 
 async def look_up(connection: HomeConnection, key: str, version: str | None) -> File:
     """Return one version of a file as this computer knows it; no other is asked."""
-    found = await find_version(connection, spellings(key), version)
-    [copies] = await ask_copies(connection.link, [found], home=connection.home.node, prove=False)
+    view = await find_history(connection, spellings(key))
+    found = pick(view, version)
+    [copies] = with_conflicts(
+        await ask_copies(connection.link, [found], home=connection.home.node, prove=False), [view]
+    )
     return file_of(found, copies)
 
 
@@ -93,7 +98,7 @@ async def list_versions(connection: HomeConnection, key: Spellings) -> list[tupl
     from capsa.client.copies.verification import find_copies  # here, since `capsa ls` walks no file's tree
 
     view = await find_view(await connection.shown(), key)
-    found = await find_copies(connection.link, view.versions, home=connection.home.node)
+    found = with_conflicts(await find_copies(connection.link, view.versions, home=connection.home.node), [view])
     return [
         (
             Version(one.number, version_id(one.version), one.version == view.current, file_of(one.version, copies)),

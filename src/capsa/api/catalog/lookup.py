@@ -17,7 +17,12 @@ from capsa.errors import NotFoundError, UsageError
 
 async def find_version(connection: HomeConnection, key: Spellings, wanted: str | None = None) -> VersionEntry:
     """Return the current version of a key in `view_now`, or the one that `wanted` names; `NotFoundError`."""
-    return pick(await find_view(await (await view_now(connection, key)).shown(), key), wanted)
+    return pick(await find_history(connection, key), wanted)
+
+
+async def find_history(connection: HomeConnection, key: Spellings) -> KeyView:
+    """Return all versions of a key in `view_now`; `NotFoundError`."""
+    return await find_view(await (await view_now(connection, key)).shown(), key)
 
 
 async def view_now(connection: HomeConnection, asked: Spellings = ("",)) -> HomeConnection:

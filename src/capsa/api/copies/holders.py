@@ -8,12 +8,13 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.catalog.lookup import find_version
+from capsa.api.catalog.lookup import find_history
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import File, VersionCopies, file_of, moment_if
 from capsa.api.targets.listing import ask_targets
-from capsa.client.copies.counts import ask_copies
+from capsa.client.catalog.versions import pick
+from capsa.client.copies.counts import ask_copies, with_conflicts
 from capsa.client.copies.replication import locate_versions
 from capsa.client.copies.verification import count_holdings, find_copies, find_holdings
 from capsa.core.catalog.entries import VersionEntry
@@ -68,15 +69,17 @@ class FileProof(Struct, frozen=True):
 
 async def describe(connection: HomeConnection, key: str) -> File:
     """Return one file with its copies; they are proven now only if the node has no records of them."""
-    version = await find_version(connection, spellings(key))
-    [copies] = await find_copies(connection.link, [version], home=connection.home.node)
+    view = await find_history(connection, spellings(key))
+    version = pick(view, None)
+    [copies] = with_conflicts(await find_copies(connection.link, [version], home=connection.home.node), [view])
     return file_of(version, copies)
 
 
 async def prove_file(connection: HomeConnection, key: Spellings, version: str | None = None) -> FileProof:
     """Ask all members to prove now what they have of a file."""
     link, home = connection.link, connection.home.node
-    found = await find_version(connection, key, version)
+    view = await find_history(connection, key)
+    found = pick(view, version)
     holdings, own = await find_holdings(link, found), found.dot.device == home
     [recorded] = await ask_copies(link, [found], home=home, prove=own, watched=True)
     now, peers = connection.clock.now(), {line.node: line for line in await ask_peers(link)}
@@ -96,7 +99,7 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
     )
     copies = recorded if own or recorded.counted else await count_holdings(link, found, holdings, home=home)
     targets, has_enough = await _find_targets(connection, found)
-    copies = replace(copies, is_safe_on_targets=has_enough and copies.durable > 0)
+    [copies] = with_conflicts([replace(copies, is_safe_on_targets=has_enough and copies.durable > 0)], [view])
     unchecked = tuple(holdings.silent.values()) if holdings.least < copies.wanted else ()
     return FileProof(copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, unchecked)
 

@@ -22,6 +22,7 @@ from capsa.client.link import HomeLink
 from capsa.client.members import ask_forms
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
+from capsa.core.catalog.conflicts import as_tracked, is_tracked, note_for_write
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
 from capsa.core.catalog.heads import Head, make_head
@@ -287,7 +288,9 @@ class CatalogTransaction:
 
     def add_version(self, version: VersionEntry, lamport: int | None = None) -> VersionEntry:
         """Add a version, and return it with its dot. With an earlier `lamport`, it takes that place in the history."""
-        entry = replace(version, dot=self.next_dot, lamport=self.lamport if lamport is None else lamport)
+        is_write = lamport is None and not (version.is_snapshot or version.is_folder_metadata)
+        dot = as_tracked(self.next_dot) if is_write and self._taken.has_other_writers else self.next_dot
+        entry = replace(version, dot=dot, lamport=self.lamport if lamport is None else lamport)
         self.entries.append(entry)
         return entry
 
@@ -335,6 +338,7 @@ class CatalogTransaction:
         removes = any(isinstance(entry, RemovalEntry) and not is_note(entry) for entry in self.entries)
         if not renewing and (self.ended or self._superseded or removes):
             self.before.check_whole("Nothing can be removed now")
+        await self._note_seen_versions()
         waiting = await find_irreplaceable(
             self._recorder.link, [(one.claim, one.successor) for one in self._superseded]
         )
@@ -347,6 +351,12 @@ class CatalogTransaction:
         return await self._publish(
             shares, records, cargo=cargo, more_follow=more_follow, needs_holder=needs_holder, needs_target=needs_target
         )
+
+    async def _note_seen_versions(self) -> None:
+        """Record which versions of other computers the new ones follow (`capsa.core.catalog.conflicts`)."""
+        keys = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
+        for key, view in (await self.before.look_up_all(keys)).items():
+            self.add_removal(key, note_for_write(view, self._recorder.owner.device))
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.

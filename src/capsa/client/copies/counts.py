@@ -8,17 +8,20 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet, Greeted
 from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply
@@ -49,6 +52,8 @@ class VersionCopies(Struct, frozen=True):
     counted: bool = False
     is_safe_on_targets: bool = False
     """Whether targets take the place of members, and are enough for the version."""
+    is_in_conflict: bool = False
+    """Whether it is one of several conflicting versions. Only listings, which have the key's history, set this."""
 
     @property
     def under_replicated(self) -> bool:
@@ -187,15 +192,18 @@ async def each_copies(
 
     `prove` and `watched` are as for `ask_copies`.
     """
-    batch: list[VersionEntry] = []
-    async for view in contents.scan_all(prefix) if all_versions else contents.scan(prefix):
-        batch += view.versions if all_versions else view.versions[:1]
-        if len(batch) >= BATCH_MAX:
-            for copies in await ask_copies(link, batch, home=home, prove=prove, watched=watched):
-                yield copies
-            batch.clear()
-    for copies in await ask_copies(link, batch, home=home, prove=prove, watched=watched):
-        yield copies
+    async for views in abatched(contents.scan_all(prefix) if all_versions else contents.scan(prefix), BATCH_MAX):
+        versions = [one for view in views for one in (view.versions if all_versions else view.versions[:1])]
+        for copies in with_conflicts(await ask_copies(link, versions, home=home, prove=prove, watched=watched), views):
+            yield copies
+
+
+def with_conflicts(found: list[VersionCopies], views: Iterable[KeyView]) -> list[VersionCopies]:
+    """Return the copies of versions with `is_in_conflict`, given the views of their keys."""
+    claims = {
+        one.claim for view in views if (hidden := conflicting_versions(view)) for one in (view.versions[0], *hidden)
+    }
+    return [replace(one, is_in_conflict=True) if one.version.claim in claims else one for one in found]
 
 
 class Holdings(Struct):

@@ -17,6 +17,7 @@ from capsa.client.link import HomeLink
 from capsa.client.listings.snapshots import StoredSnapshot, is_whole_record
 from capsa.client.needs.inherited import InheritedNeeds
 from capsa.client.needs.walk import Need, NeededData
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.claims import is_page_claim
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Done
@@ -180,6 +181,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         needed, knows_snapshots = await NeededData.open(link, contents), True
     grading, shares = Grading(needed, with_targets=True), ShareCount()
     inherited, to_renew = InheritedNeeds(needed), dict[ClaimId, NeededClaim]()
+    conflicts = 0
 
     async def readable() -> AsyncIterator[Need]:
         nonlocal is_whole
@@ -203,6 +205,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
             shares.add(replication, is_file=need.is_current)
             if need.is_current:
                 files[replication.grade] += 1
+                conflicts += bool(need.view and conflicting_versions(need.view))
             else:  # whether a snapshot has lost something is decided below
                 rest = max(rest, min(replication.grade, Grade.UNKNOWN) if need.snapshots else replication.grade)
     if not is_whole or needed.unreadable or contents.gaps or contents.awaited:
@@ -222,5 +225,6 @@ async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeS
         tuple(to_renew.values())[:LIST_MAX],
         tuple(contents.lost_catalogs_since(summary.count)[:LIST_MAX]),
         shares.result(is_whole=is_whole and not (needed.unreadable or contents.gaps or contents.awaited)),
+        conflicts,
     )
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)

@@ -42,6 +42,8 @@ class KeyView(Struct, frozen=True):
     implicitly_removed: tuple[VersionEntry, ...] = ()
     """Removed successors that no stored removal names yet, although `removals` do. Their claims are not released."""
     removed_snapshots: tuple[VersionEntry, ...] = ()
+    notes: tuple[RemovalEntry, ...] = ()
+    """The notes as they are stored, unless the key has only one version and its attributes."""
 
     @classmethod
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> KeyView:
@@ -91,6 +93,7 @@ class KeyView(Struct, frozen=True):
             markers=tuple(one for one in map(marker_in, notes) if one is not None and one.dot not in ended),
             implicitly_removed=tuple(entry for entry in newest_first if entry.dot in ended and entry.dot not in named),
             removed_snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot in ended),
+            notes=tuple(notes),
         )
 
     @property

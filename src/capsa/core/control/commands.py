@@ -350,6 +350,8 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     revoked: Ids = ()
     keeps_replaced: bool = False
     offered: PageClaims = ()
+    has_other_writers: bool = False
+    """Whether the owner has, or had, another computer. Only then can writes conflict."""
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):

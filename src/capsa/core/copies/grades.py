@@ -255,6 +255,8 @@ class FileCount(Struct, frozen=True, array_like=True):
     """The catalogs that the count had to skip, wholly or in part, whether or not the owner has acknowledged that."""
     shares: Annotated[tuple[TargetShare, ...], Meta(max_length=TARGETS_MAX)] = ()
     """What each target had; one that had nothing is left out."""
+    conflicts: Count = 0
+    """How many files had conflicting versions. The node must not learn their names."""
 
     @property
     def worst(self) -> Grade:
@@ -322,6 +324,11 @@ class GradeSummary(Message, frozen=True, array_like=True):
     def current(self) -> FileCount | None:
         """Return the last count, if nothing has changed since."""
         return self.count if self.count is not None and self.count.marks == self.marks else None
+
+    @property
+    def conflicts(self) -> int:
+        """Return how many files have conflicting versions; 0 if the catalog has changed since the last count."""
+        return self.count.conflicts if self.count and self.count.marks.heads == self.marks.heads else 0
 
     @property
     def is_loss_outdated(self) -> bool:

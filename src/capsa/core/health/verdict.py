@@ -19,6 +19,7 @@ from capsa.core.health.diagnosis.network import check_node
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation, judge_files
 from capsa.core.health.lost_catalogs import LOST_CATALOG
 from capsa.core.health.sentences import describe_files
+from capsa.core.text.quantities import count_of
 
 _TOLD_MAX: Final = 3
 """Findings in the sentence."""
@@ -101,6 +102,9 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     advice = next((finding.remedy for finding in (*told, copies) if finding.remedy), "")
     if facts.can_recover is None:
         advice = " ".join(filter(None, (advice, *map(_in_full, reminders))))
+    for conflict in _check_conflicts(facts.files.summary.conflicts):  # all versions are kept, so none is less safe
+        sentence, advice = f"{sentence} {conflict.message}", advice or conflict.remedy
+        findings += (conflict,)
     findings += tuple(replace(one, level=Level.NOTE) for one in reminders)
     problems = {Problem.COPIES: _in_full(copies)} if files.is_problem else {}
     for finding in wrong:
@@ -118,6 +122,12 @@ def _awaits_target(files: FileJudgment) -> bool:
     return files.situation in (Situation.TARGETS_BEHIND, Situation.TARGETS_UNCHECKED) and not any(
         line.is_current or (line.is_present and not (line.fault or line.failure)) for line in lines
     )
+
+
+def _check_conflicts(count: int) -> tuple[Finding, ...]:
+    """Return a finding if so many files have conflicting versions."""
+    message = f"{count_of(count, 'file has', 'files have')} conflicting versions."
+    return (Finding("conflicts", Level.NOTE, message, "Run 'capsa ls' to see which."),) if count else ()
 
 
 def _check_words(can_recover: bool | None) -> tuple[Finding, ...]:

@@ -30,6 +30,8 @@ def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> 
     """Return the fields of a `File` that `ls` and `info` print: all but `offloaded` and `version`."""
     fields = asdict(file_of(version, copies, with_id=False))
     del fields["offloaded"], fields["version"]
+    if not fields["conflict"]:
+        del fields["conflict"]
     return fields
 
 

@@ -128,6 +128,7 @@ class CatalogHandlers(Component):
             revoked=tuple(self._members.revoked()[:LIST_MAX]),
             keeps_replaced=True,
             offered=self._offers.pages,
+            has_other_writers=self._members.has_had_other_computers(),
         ), ()
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:

@@ -6,6 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.catalog.conflicts import acknowledge_conflicts
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
@@ -30,6 +31,8 @@ EXPLANATION: Final = (
     "them again. Snapshots that another computer pinned stay until you run the command there, or forget them by id. "
     "The command also clears the warning about files that a backup could not read, or that changed while they were "
     "read.\n\n"
+    "If two of your computers stored a file without knowing of each other's change, its versions are in conflict. "
+    "The command accepts the current version, on all your computers. FOLDER may also be one file.\n\n"
     "The last backup of a replaced computer may arrive after you have restored an earlier one. Give its FOLDER to "
     "confirm that you have restored all that you need from its late backups.\n\n"
     "If the last catalog of a revoked computer cannot be found, 'capsa status' warns that files may be missing. "
@@ -77,12 +80,15 @@ async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
 async def _accept_changes(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True, members=True) as connection:
         left = await confirm_changes(connection, options.prefix)
+        conflicts = await acknowledge_conflicts(connection, options.prefix)
         pinned = [one for one in await list_snapshots(connection) if one.pinned]
         lost = await find_lost_catalogs(connection)
         late = await find_late_backups(connection, await find_snapshots(connection))
     theirs = [one for one in pinned if one.device != format_id(connection.home.node)]
-    screen.document({"left": left})
+    screen.document({"left": left, **({"conflicts": conflicts} if conflicts else {})})
     screen.say("All deletions and changes so far are acknowledged.")
+    if conflicts:
+        screen.say(f"Resolved {count_of(conflicts, 'conflict')}: the current versions stay, and no version is removed.")
     for one in theirs:
         stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
         screen.note(f"{stays} Run 'capsa acknowledge' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")

@@ -22,6 +22,7 @@ from capsa.core.text.armour import SCHEME_CARD, SCHEME_INVITE, has_scheme
 from capsa.core.text.quantities import show_size
 from capsa.core.text.ranges import ByteRange, parse_range
 from capsa.errors import UsageError
+from capsa.faces.cli.conflicts import report_conflicts
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import STDIN, read_text
@@ -147,7 +148,10 @@ def _folder_of(options: Namespace) -> Spellings | Cap:
 async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: ByteRange | None, screen: Screen) -> None:
     began = time.monotonic()
     async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
-        file = await find_file(await _look_back(options, connection, asked, screen), asked, options.version)
+        shown = await _look_back(options, connection, asked, screen)
+        file = await find_file(shown, asked, options.version)
+        if file.key is not None and options.version is None:
+            await report_conflicts(screen, shown, (file.key,))
         if file.key is None and file.root.media_type == MEDIA_TYPE_SNAPSHOT:
             raise UsageError("This is the cap of a folder.", "Add -r.")
         span = None if byte_range is None else byte_range.within(file.root.size)
@@ -214,6 +218,8 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
                 async for result in results:
                     progress.end()
                     report.add(result)
+        if not isinstance(asked, Cap):
+            await report_conflicts(screen, shown, asked)
     report.sum_up(target, time.monotonic() - began)
     return report.exit
 

@@ -58,6 +58,7 @@ def _as_json(version: Version, copies: VersionCopies) -> Json:
         "copies": copies_of(copies),
         "retain_until": file.retain_until,
         "device": format_id(copies.version.dot.device),
+        **({"conflict": True} if file.conflict else {}),
     }
 
 
@@ -70,4 +71,5 @@ def _as_text(version: Version, copies: VersionCopies) -> str:
         show_version_copies(copies),
     )
     retained = f"  retained until {show_retention(copies.version)}" if version.file.retain_until else ""
-    return "  ".join(columns) + ("  current" if version.current else "") + retained
+    conflict = "  conflict" if version.file.conflict else ""
+    return "  ".join(columns) + ("  current" if version.current else "") + conflict + retained

@@ -14,6 +14,7 @@ from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.commands.snapshots import names_of_devices
+from capsa.faces.cli.conflicts import warn_of_conflicts
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.point_in_time import add_at, view_at
@@ -29,7 +30,7 @@ from capsa.faces.cli.versions import (
 
 EXPLANATION: Final = (
     "The command asks every node to prove now that it holds its blocks of the file. Copies on nodes that do not "
-    "answer are not counted."
+    "answer are shown as offline."
 )
 EXAMPLES: Final = (
     ("capsa info photos/2024/sea.jpg", "show the file's size and time, and how many of its blocks each node holds"),
@@ -51,7 +52,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         copies, version = proof.copies, proof.copies.version
         target = await show_target(context, version)
         names = {} if screen.json or version.dot.device == context.home.node else await names_of_devices(context)
-    fields = file_as_json(version)
+    warn_of_conflicts(screen, version.key, copies.is_in_conflict)
+    fields = file_as_json(version, copies)
     del fields["copies"]
     screen.document(
         {

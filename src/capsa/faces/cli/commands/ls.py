@@ -13,6 +13,7 @@ from capsa.core.files.names import nothing_under, prefix_spellings, usual
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
+from capsa.faces.cli.conflicts import warn_of_conflicts
 from capsa.faces.cli.inputs import read_text
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys, expanded
@@ -59,6 +60,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         raise UsageError("A cap already selects one folder at one point in time.", "Leave out the rest.")
     asked = ("",) if cap is not None else prefix_spellings(options.prefix)
     lacking, away, found = 0, dict[bytes, AwayLine](), False
+    conflicts, first_conflict = 0, ""
     async with at_home(options, keys=True) as context:
         if cap is not None:
             from capsa.api.files.shares import view_shared  # here and below, since most list their own files
@@ -72,6 +74,8 @@ async def main(options: Namespace, screen: Screen) -> None:
             async for copies in list_files(view, asked):
                 version, found = copies.version, True
                 lacking += copies.lacks_copies
+                if copies.is_in_conflict:
+                    conflicts, first_conflict = conflicts + 1, first_conflict or version.key
                 if copies.away:
                     away |= {line.node: line for line in copies.away}
                 if screen.json:
@@ -82,6 +86,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         if not found and (prefix := await spell_prefix(view, asked)):
             nothing = nothing_under(prefix)
             screen.note(f"{nothing.message} {nothing.hint}")
+    warn_of_conflicts(screen, first_conflict, conflicts)
     if lacking:
         screen.note(f"{count_of(lacking, 'file lacks', 'files lack')} copies: 'capsa wait' waits for them.")
     if away:

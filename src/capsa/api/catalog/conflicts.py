@@ -1,0 +1,42 @@
+"""List and acknowledge the files that several of the owner's computers wrote without knowledge of each other."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.batches import abatched
+from capsa.client.catalog.current import CurrentContents
+from capsa.core.catalog.conflicts import conflicting_versions, note_for_acknowledgement
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.names import Spellings
+from capsa.core.files.restore_paths import Selection
+from capsa.core.messages import LIST_MAX
+
+if TYPE_CHECKING:
+    from capsa.client.commit.recorder import CatalogTransaction
+
+
+async def find_conflicts(connection: HomeConnection, path: Spellings) -> AsyncIterator[KeyView]:
+    """Yield the keys with conflicting versions at a path or below it. Snapshots and published folders have none."""
+    if isinstance(contents := await connection.shown(), CurrentContents):
+        async for view in contents.scan_folder(await contents.spelling(path)):
+            if conflicting_versions(view):
+                yield view
+
+
+async def acknowledge_conflicts(connection: HomeConnection, path: str = "") -> int:
+    """Accept the current versions at a path or below it, for all computers; return how many conflicts that ends."""
+    count = 0
+    async for views in abatched(find_conflicts(connection, Selection.spellings(path or ".")), LIST_MAX):
+        await connection.files().recorder.transact(partial(_record, views))
+        count += len(views)
+    return count
+
+
+async def _record(views: Sequence[KeyView], transaction: CatalogTransaction) -> None:
+    for view in views:
+        transaction.add_removal(view.key, note_for_acknowledgement(view))
+    await transaction.publish()

@@ -1,0 +1,34 @@
+"""Sentences on where the owner's computers may disagree: conflicting versions, and answers that may be outdated."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.core.text.quantities import count_of, join
+from capsa.platform.shell import quote
+
+_NAMED_MAX: Final = 8
+
+
+def describe_conflicts(first: str, count: int) -> str:
+    """Say that so many files have conflicting versions, and name the `first`."""
+    files = f"{first} has" if count == 1 else f"{first} and {count_of(count - 1, 'other file')} have"
+    return f"{files} conflicting versions, which your computers stored without knowing of each other's change."
+
+
+def advise_on_conflict(key: str) -> str:
+    """Say how to end the conflict of a file."""
+    return (
+        f"'capsa history {quote(key)}' lists the versions. Store the right content with --new-version, "
+        f"or keep the current version with 'capsa acknowledge {quote(key)}'."
+    )
+
+
+def describe_silent(names: Sequence[str]) -> str:
+    """Say that these computers of the owner may have changes that an answer does not show."""
+    named = sorted(names)
+    if len(named) > _NAMED_MAX:
+        named[_NAMED_MAX - 1 :] = [f"{len(named) - _NAMED_MAX + 1} others"]
+    computers = "computer" if len(names) == 1 else "computers"
+    return f"This result may be outdated: there is no answer from your {computers} {join(named)}."
