@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from capsa.core.catalog.gaps import Gap
 from capsa.core.catalog.pages import Page
+from capsa.core.control.commands import HeadsReply
+from capsa.core.files.names import NotStoredError
 from capsa.core.ids import BlockId
+from capsa.core.members.named_nodes import NamedNode
+from capsa.core.text.consistency import describe_silent
+from capsa.errors import NotFoundError
 
 _WHOLE_SECONDS: Final = 60.0
 """How long the pages of a tree count as being at home without another look."""
 _PRUNED_MAX: Final = 1024
+_OTHER_MEMBERS: Final = "To read another member's file, you need its cap, or the member must publish its folder."
 
 
 class GapLog:
@@ -22,6 +28,11 @@ class GapLog:
         """Counts up whenever a gap is met: see `since`."""
         self.pruned: dict[BlockId, Page] = {}
         """Inner pages without their missing children, which exist only here."""
+        self.silent: Sequence[NamedNode] = ()
+        """The owner's computers that did not answer when the heads were read last."""
+        self.reads = 0
+        """Counts up whenever the heads are read."""
+        self._has_other_members = False
         self._met: dict[bytes, tuple[int, Gap]] = {}
         self._whole: dict[BlockId, float] = {}
 
@@ -33,6 +44,22 @@ class GapLog:
     def since(self, mark: int = 0) -> list[Gap]:
         """Return the gaps that any reader met since `mark` had this value."""
         return [gap for met, gap in self._met.values() if met > mark]
+
+    def note_heads(self, reply: HeadsReply) -> None:
+        """Note whose files the heads in a reply may not show."""
+        self.reads += 1
+        self.silent, self._has_other_members = reply.silent, reply.has_other_members
+
+    def describe_silent(self) -> str:
+        """Return a sentence that names the `silent` computers; empty if there are none."""
+        return describe_silent([one.called for one in self.silent]) if self.silent else ""
+
+    def explain(self, error: NotFoundError, *, with_silent: bool = True) -> None:
+        """Add to the hint of an error where else the missing file may be, unless the hint says so already."""
+        may_be_foreign = isinstance(error, NotStoredError) and self._has_other_members
+        for sentence in (_OTHER_MEMBERS if may_be_foreign else "", self.describe_silent() if with_silent else ""):
+            if sentence not in error.hint:
+                error.hint = f"{error.hint} {sentence}".strip()
 
     def forget(self) -> None:
         """Forget the gaps that were met: the only reader of this link reads the catalog again."""

@@ -47,6 +47,7 @@ def may_be_incomplete(
         except NotFoundError as error:
             if met := gaps.since(mark):
                 raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
+            home.gaps.explain(error)
             raise
         if met := gaps.since(mark):
             (home.on_incomplete or warn)(incomplete(met))
@@ -71,6 +72,7 @@ def may_end_incomplete(
         except NotFoundError as error:
             if met := gaps.since(mark):
                 raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
+            home.gaps.explain(error)
             raise
         if met := gaps.since(mark):
             if home.on_incomplete is None:

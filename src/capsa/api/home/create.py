@@ -34,7 +34,7 @@ from capsa.client.needs.count import count_files
 from capsa.client.needs.missing import Missing, find_missing
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
-from capsa.core.ids import NetworkId, format_id
+from capsa.core.ids import NetworkId, OwnerId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore, check_new_passphrase
 from capsa.core.members import statements
@@ -317,7 +317,11 @@ async def recovering(
                     f"{FROM_DISK_HINT}",
                 )
             met = True  # from now on the home is good for something
-            warnings = (*report.notes, *_warnings(recovered, await connection.roster(), has_source=source is not None))
+            roster = await connection.roster()
+            warnings = (
+                *report.notes,
+                *_warnings(recovered, roster, connection.home.owner, has_source=source is not None),
+            )
             counts = recovered.keys, recovered.answered, recovered.others
             if passphrase:
                 await _count_once(connection)
@@ -373,10 +377,12 @@ async def _count_once(connection: HomeConnection) -> None:
             await count_files(connection.link, contents, summary, connection.clock.now())
 
 
-def _warnings(recovered: Recovered, roster: Roster, *, has_source: bool) -> tuple[str, ...]:
+def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_source: bool) -> tuple[str, ...]:
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
     warnings = [_few_answers(recovered.answered, recovered.others)] if has_few else []
+    if has_few and recovered.computers:
+        warnings = _silent_computers(recovered, roster, owner)
     for devices, sentence in (
         (recovered.fallen_back, _FALLEN_BACK),
         (recovered.unreadable, _UNREADABLE),
@@ -384,6 +390,20 @@ def _warnings(recovered: Recovered, roster: Roster, *, has_source: bool) -> tupl
     ):
         warnings += [sentence.format(roster.device_name(device) or format_id(device)) for device in devices]
     return (*warnings, *warn_of_lost_catalogs(recovered.lost_catalogs))
+
+
+def _silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:
+    """Say whose files may be missing, although one of the owner's own computers has answered.
+
+    A computer that answers hides none of its own changes, so the number of members does not matter.
+    """
+    computers = {node for node, its_owner in roster.nodes.items() if its_owner == owner}
+    if recovered.silent or len(computers) > recovered.computers + 1:  # one that never ran a node has no name here
+        names = join_words(sorted(recovered.silent)) or "Another of your computers"
+        return [f"{names} did not answer, so very recent files from there may be missing."]
+    if roster.revoked_devices(owner):
+        return ["If the last changes of a revoked computer reached no other computer, they are missing."]
+    return []
 
 
 def _few_answers(answered: int, others: int) -> str:

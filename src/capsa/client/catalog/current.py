@@ -322,6 +322,7 @@ async def ask_heads(link: HomeLink, last: bytes = b"") -> list[bytes]:
     while True:
         reply = await link.ask(Heads(last), HeadsReply)
         heads += reply.heads
+        link.gaps.note_heads(reply)
         if not reply.last:
             return heads
         last = reply.last

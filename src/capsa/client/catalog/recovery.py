@@ -40,6 +40,10 @@ class Recovered(Struct, frozen=True):
     behind: tuple[NodeId, ...]
     lost_catalogs: tuple[str, ...] = ()
     """The names of the revoked computers whose newest catalogs no member has in full, unless acknowledged."""
+    computers: int = 0
+    """How many of the owner's other computers answered."""
+    silent: tuple[str, ...] = ()
+    """The names of the owner's other computers that did not."""
 
 
 async def recover(link: HomeLink, owner: Owner) -> Recovered:
@@ -70,6 +74,8 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
         unreadable=tuple(unreadable),
         behind=tuple(NodeId(line.device) for line in heard.behind),
         lost_catalogs=tuple(one.computer for one in contents.lost_catalogs),
+        computers=heard.computers,
+        silent=tuple(one.called for one in heard.silent),
     )
 
 

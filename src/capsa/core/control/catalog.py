@@ -47,6 +47,10 @@ class HeardAll(Message, frozen=True, array_like=True):
     heads: Annotated[tuple[DeviceHeads, ...], Meta(max_length=1024)]
     behind: Annotated[tuple[DeviceBehind, ...], Meta(max_length=1024)]
     last: Blob = b""
+    computers: Count = 0
+    """How many of the owner's other computers answered."""
+    silent: NamedNodes = ()
+    """The owner's other computers that did not."""
 
 
 class FallBack(Message, frozen=True, array_like=True):

@@ -28,7 +28,7 @@ from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
 from capsa.core.members.choices import CopyRule
-from capsa.core.members.named_nodes import Away
+from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
     LIST_MAX,
@@ -322,6 +322,10 @@ class HeadsReply(Message, frozen=True, array_like=True):
     code = 120
     heads: Blobs
     last: Blob = b""
+    silent: NamedNodes = ()
+    """The owner's other computers that do not answer, and so may have newer heads."""
+    has_other_members: bool = False
+    """Whether the network has other owners, whose files are in catalogs of their own."""
 
 
 class TakeHeadLock(Message, frozen=True, array_like=True):

@@ -185,7 +185,14 @@ def _too_long() -> UsageError:
     return UsageError(f"This path is longer than {KEY_SIZE_MAX} bytes.", "Use shorter folder or file names.")
 
 
+class NotStoredError(NotFoundError):
+    """The owner's catalog has nothing under a path."""
+
+
 def nothing_under(key: str) -> NotFoundError:
     """Return the error for a key or folder that has no files; the key may be the path of what a member publishes."""
-    hint = "'capsa ls @' lists what members publish." if key.startswith("@") else "'capsa ls' lists all files."
-    return NotFoundError(f"Nothing is stored under {key}." if key else "Nothing is stored.", hint)
+    if key.startswith("@"):
+        return NotFoundError(f"Nothing is stored under {key}.", "'capsa ls @' lists what members publish.")
+    return NotStoredError(
+        f"Nothing is stored under {key}." if key else "Nothing is stored.", "'capsa ls' lists all files."
+    )

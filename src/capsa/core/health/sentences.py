@@ -14,6 +14,7 @@ from capsa.core.control.status import PeerLine
 from capsa.core.copies.grades import FileCount, Grade
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation
 from capsa.core.health.targets import Extent, Place, advise_check, advise_other_disk, name_with_times
+from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
@@ -196,8 +197,8 @@ class _Describer:
         facts = self._facts
         names = [f"{name}'s" for name in facts.keepers]
         places = [f"at {_name_few(names)}"] if names else []
-        if any(one.owner == facts.owner for one in facts.status.keepers):
-            places.append("on another computer of yours")
+        if own := sum(one.owner == facts.owner for one in facts.status.keepers):
+            places.append(f"on {'another computer' if own == 1 else 'other computers'} of yours")
         return " and ".join(places) or "on other computers"
 
     def _advise_leaving_on(self) -> str:
@@ -240,11 +241,16 @@ class _Describer:
         return f"{computers} {'has' if len(silent) == 1 else 'have'} been off since {since}."
 
     def _name_computers(self, nodes: Sequence[PeerLine]) -> str:
-        """Return `Ben's and your other computers`, for the beginning of a sentence."""
+        """Return `Ben's computer and your computer laptop`, for the beginning of a sentence."""
         people = {one.owner: one.name for one in self._facts.status.keepers}
-        names = [f"{people.get(line.owner, line.name)}'s" for line in nodes if line.owner != self._facts.owner]
-        whose = _name_few(names, *(["your other"] if len(names) < len(nodes) else []))
-        return f"{whose if names else 'Y' + whose[1:]} {'computer' if len(nodes) == 1 else 'computers'}"
+        friends = [f"{people.get(line.owner, line.name)}'s" for line in nodes if line.owner != self._facts.owner]
+        own = sorted(line.name or format_id(line.node)[:ID_SHOWN] for line in nodes if line.owner == self._facts.owner)
+        groups = [f"{_name_few(friends)} {_computers(len(friends))}"] if friends else []
+        if len(own) > _NAMED_MAX:
+            groups.append(f"{len(own)} of your computers")
+        elif own:
+            groups.append(f"{'your' if friends else 'Your'} {_computers(len(own))} {join(own)}")
+        return " and ".join(groups)
 
     def _advise_on_space(self) -> str:
         """Say how to get space at full holders. Keep rules spare the last copied snapshot."""
@@ -333,12 +339,16 @@ def _name_damaged(count: FileCount) -> str:
     return f"Snapshot {names[0]}" if len(names) == 1 else f"Snapshots {join(names)}"
 
 
-def _name_few(names: Sequence[str], *last: str) -> str:
+def _computers(count: int) -> str:
+    return "computer" if count == 1 else "computers"
+
+
+def _name_few(names: Sequence[str]) -> str:
     """Return `Ben's, Cleo's and 3 others'`."""
     names = sorted(set(names), key=str.casefold)
     if len(names) > _NAMED_MAX:
         names[_NAMED_MAX - 1 :] = [f"{len(names) - _NAMED_MAX + 1} others'"]
-    return join([*names, *last])
+    return join(names)
 
 
 def tell_end(now: datetime, seconds: int) -> str:

@@ -7,6 +7,7 @@ from typing import Annotated, TypeAlias
 import msgspec
 from msgspec import Meta
 
+from capsa.core.ids import format_id
 from capsa.core.messages import Count, Id, Text
 
 
@@ -16,6 +17,11 @@ class NamedNode(msgspec.Struct, frozen=True, array_like=True):
     node: Id
     owner: Id
     name: Text
+
+    @property
+    def called(self) -> str:
+        """Return the name, or else the beginning of the id."""
+        return self.name or format_id(self.node)[:12]
 
 
 class AwayLine(msgspec.Struct, frozen=True, array_like=True):

@@ -1,4 +1,4 @@
-"""End a command that could not read the newest list of files from one of the owner's computers."""
+"""End a command that could not read the newest catalog of one of the owner's computers, or got no answer from one."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from typing import Final
 
 from capsa.errors import IncompleteError, NotFoundError
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.output import Screen, sentence
+from capsa.faces.cli.output import Screen, safe_line, sentence
 
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
 """Commands whose result does not depend on hidden files: they print a note, and keep their exit code."""
 _REPORTERS: Final = frozenset({"status", "doctor", "support-bundle"})
 """Commands that report it in their own way."""
+_ANSWERERS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
+"""Commands that show what is stored, and name the computers whose latest changes they may not know."""
 _OUTWEIGHED: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
 
 
@@ -23,10 +25,14 @@ async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespa
         code = await work or Exit.DONE
     except NotFoundError as error:
         if (unread := _unread(options)) is None or not _reads(options):
+            if "gaps" in options and _reads(options):
+                options.gaps.explain(error)
             raise
         screen.complain(error)
         raise unread from None
     if (unread := _unread(options)) is None or options.command in _REPORTERS:
+        if "gaps" in options and options.command in _ANSWERERS and (silent := options.gaps.describe_silent()):
+            screen.note(safe_line(silent))
         return code
     if _reads(options) and code in _OUTWEIGHED:
         raise unread

@@ -180,13 +180,15 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
         data = await _read(request)
         given["body"] = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
     arguments = {name: value for name, value in given.items() if not isinstance(value, Nothing)}
-    mark = client.gaps.mark
+    mark, reads = client.gaps.mark, client.gaps.reads
     result = await operation.handler(call, **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
         result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
     response = result if isinstance(result, Response) else as_json(result, operation.status)
     if gaps := client.gaps.since(mark):
         response.headers["capsa-incomplete"] = ", ".join(format_id(gap.device) for gap in gaps)
+    if client.gaps.reads != reads and client.gaps.silent:
+        response.headers["capsa-unanswered"] = ", ".join(format_id(one.node) for one in client.gaps.silent)
     return response
 
 

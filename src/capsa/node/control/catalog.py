@@ -16,8 +16,10 @@ from capsa.core.control import commands as c
 from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
 from capsa.core.gossip.sync import Learned, asking_back
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import CHAIN_NAME
 from capsa.core.messages import LIST_MAX, Sync
+from capsa.core.peers.failure_detector import NodeState
 from capsa.errors import CapsaError, RefusedError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -76,6 +78,7 @@ class CatalogHandlers(Component):
         self._writes = targets.writes if targets else None
         self._members = peers.members
         self._gossiper = peers.gossiper
+        self._links = peers.links
         self._fetcher = replication.fetcher
         self._releases = replication.releases
         self._last_count = replication.last_count
@@ -104,7 +107,14 @@ class CatalogHandlers(Component):
         if not self.head_lock.is_held:
             await self._publish_undecided()
         heads, last = fitting_heads([head for head in self._members.own_heads() if head.device > message.after])
-        return c.HeadsReply(tuple(head.signed for head in heads), last), ()
+        has_other_members = len(self._members.roster.members) > 1
+        return c.HeadsReply(tuple(head.signed for head in heads), last, self._silent_computers(), has_other_members), ()
+
+    def _silent_computers(self) -> tuple[NamedNode, ...]:
+        if not (computers := self._members.other_computers()):
+            return ()
+        alive = {view.node for view in self._members.views() if view.state is NodeState.ALIVE}
+        return name_nodes(self._members, computers - alive.intersection(self._links.within_reach()))
 
     async def _take_head_lock(self, session: Session, message: c.TakeHeadLock, payload: memoryview) -> Answer:
         await self.head_lock.take(session)
@@ -241,7 +251,7 @@ class CatalogHandlers(Component):
         others = {self._members.roster.owner_of(node) for node in self._members.others()} - {None, self._config.owner}
         known = {head.device: complete for head, complete in self._members.own_newest()}
         newest, last = fitting_heads([head for head, _ in self._members.own_newest() if head.device > message.after])
-        behind = self._members.behind()
+        behind, computers = self._members.behind(), self._members.other_computers()
         return h.HeardAll(
             tuple(sorted(owner for owner in answered if owner)),
             len(others | answered),
@@ -251,6 +261,8 @@ class CatalogHandlers(Component):
             ),
             tuple(h.DeviceBehind(device, behind[device]) for device in sorted(behind)[:LIST_MAX]),
             last,
+            computers=len(computers & asked),
+            silent=name_nodes(self._members, computers - asked),
         ), ()
 
     async def _hear_elsewhere(self, session: Session, message: h.HearElsewhere, payload: memoryview) -> Answer:

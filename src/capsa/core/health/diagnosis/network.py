@@ -137,12 +137,13 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 "Invite more members with 'capsa invite', or store files with fewer copies ('capsa put --copies').",
             )
         )
-    elif owners - 1 < copies:
+    elif 0 < owners - 1 < copies:  # a cluster of one owner is meant to have no other member
         findings.append(
             Finding(
                 "size",
                 Level.NOTE,
-                f"The nodes of {count_of(owners - 1, 'other owner')} hold {copies} copies: one owner holds several.",
+                f"The {copies} copies are on different computers, but the network has only "
+                f"{count_of(owners - 1, 'other member')}: one person holds several copies.",
                 "Copies are safest with different owners: invite more members with 'capsa invite'.",
             )
         )

@@ -85,6 +85,7 @@ async def main(options: Namespace, screen: Screen) -> None:
                 screen.result(f"{show_size_of(version):>9}  {show_mtime(version)}  {version.key}{target}")
         if not found and (prefix := await spell_prefix(view, asked)):
             nothing = nothing_under(prefix)
+            context.link.gaps.explain(nothing, with_silent=False)  # every listing ends with their names
             screen.note(f"{nothing.message} {nothing.hint}")
     warn_of_conflicts(screen, first_conflict, conflicts)
     if lacking:

@@ -91,7 +91,11 @@ EXAMPLES: Final = (
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("paths", nargs="+", metavar="PATH", help="files, or folders with -r; '-' reads stdin")
     parser.add_argument(
-        "--as", dest="key", metavar="STORED_PATH", help="store one file under this path; with -r, under this prefix"
+        "--as",
+        "--key",
+        dest="key",
+        metavar="STORED_PATH",
+        help="store one file under this path; with -r, under this prefix",
     )
     parser.add_argument("--recursive", "-r", action="store_true", help="store folders with all their contents")
     parser.add_argument(
