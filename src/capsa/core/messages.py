@@ -24,8 +24,8 @@ PAYLOAD_SIZE_MAX = 4 * 1024 * 1024
 RELEASES_MAX = 32
 SUMMED_MAX = 32
 """Claim parts that a node adds up for one request."""
-SILENT_MAX = 128
-"""Silent nodes that one `GetPartHolders` asks about."""
+HOLDERS_MAX = 128
+"""Nodes that one `GetPartHolders` asks about."""
 WHOLE_SIZE_MAX = 8 * 1024 * 1024
 """Bytes of whole blocks that a node reads for one request, the last block apart."""
 
@@ -409,14 +409,13 @@ class GetPartHolders(Message, frozen=True, array_like=True):
 
     code = 68
     parts: Annotated[tuple[Id, ...], Meta(max_length=SUMMED_MAX)]
-    nodes: Annotated[tuple[Id, ...], Meta(max_length=SILENT_MAX)]
-    """The nodes that the sender cannot ask itself."""
+    nodes: Annotated[tuple[Id, ...], Meta(max_length=HOLDERS_MAX)]
 
 
 class PartReport(msgspec.Struct, frozen=True, array_like=True):
     """What one of the owner's computers knows of a claim part."""
 
-    held: Annotated[tuple[BlockBits, ...], Meta(max_length=SILENT_MAX)]
+    held: Annotated[tuple[BlockBits, ...], Meta(max_length=HOLDERS_MAX)]
     """The blocks that each of the requested nodes is known to have."""
     offloaded: BlockBits = b""
     """The blocks of which the part's home keeps no local copy."""

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
-from capsa.core.catalog.conflicts import conflicting_versions, note_for_acknowledgement
 from capsa.core.catalog.view import KeyView
+from capsa.core.conflicts import conflicting_versions, note_for_acknowledgement
 from capsa.core.files.names import Spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX

@@ -22,7 +22,6 @@ from capsa.client.link import HomeLink
 from capsa.client.members import ask_forms
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
-from capsa.core.catalog.conflicts import as_tracked, is_tracked, note_for_write
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
 from capsa.core.catalog.heads import Head, make_head
@@ -31,6 +30,7 @@ from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
+from capsa.core.conflicts import as_tracked, is_tracked, note_for_write
 from capsa.core.control.commands import (
     RELEASES_MAX,
     Done,
@@ -353,7 +353,7 @@ class CatalogTransaction:
         )
 
     async def _note_seen_versions(self) -> None:
-        """Record which versions of other computers the new ones follow (`capsa.core.catalog.conflicts`)."""
+        """Record which versions of other computers the new ones follow (`capsa.core.conflicts`)."""
         keys = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
         for key, view in (await self.before.look_up_all(keys)).items():
             self.add_removal(key, note_for_write(view, self._recorder.owner.device))

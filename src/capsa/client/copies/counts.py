@@ -19,9 +19,9 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
-from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
+from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet, Greeted
 from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply

@@ -6,7 +6,7 @@ silent too, it adds up what the owner's computers remember. So all of them count
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Self
 
 from msgspec import Struct, field
@@ -31,6 +31,8 @@ class WatchedPart(Struct):
     shed: int = 0
     has_receipts: bool = False
     """This field and the two before it are as in `PartReport`."""
+    receipts: dict[NodeId, int] = field(default_factory=dict)
+    """The blocks for which the home had each node's receipt, when it reported last."""
 
     @classmethod
     def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
@@ -40,12 +42,12 @@ class WatchedPart(Struct):
         return cls(home, held=dict(receipts), offloaded=offloaded, shed=shed, has_receipts=True)
 
     def report(self, nodes: Sequence[bytes]) -> PartReport:
-        """Return what to tell a computer that cannot ask these nodes."""
+        """Return what to tell a computer that asks about these nodes."""
         held = tuple(_pack(self.held.get(NodeId(node), 0)) for node in nodes)
         return PartReport(held, _pack(self.offloaded), _pack(self.shed), self.has_receipts)
 
-    def learn(self, report: PartReport, nodes: Sequence[NodeId], *, sender: NodeId) -> None:
-        """Take a report on silent nodes. That of the home replaces what was known; any other adds to it."""
+    def learn(self, report: PartReport, nodes: Sequence[NodeId], *, sender: NodeId, silent: Container[NodeId]) -> None:
+        """Take a report on some nodes. The home's replaces what was known of `silent` ones; any other adds to it."""
         is_from_home = sender == self.home
         if is_from_home:
             self.offloaded = self.shed = 0
@@ -53,6 +55,10 @@ class WatchedPart(Struct):
         self.shed |= _unpack(report.shed) & self.offloaded
         self.has_receipts |= report.has_receipts
         for node, packed in zip(nodes, report.held, strict=False):
+            if is_from_home and node != self.home:
+                self.receipts[node] = _unpack(packed)
+            if node not in silent:
+                continue
             known = self.held.pop(node, 0)
             self.sums.pop(node, None)  # so that the node is asked itself when it is back
             if bits := _unpack(packed) | (0 if is_from_home else known):
@@ -60,10 +66,18 @@ class WatchedPart(Struct):
 
     def assume_shed(self) -> None:
         """Assume that the home wants no local copy of the blocks that it lacks: it answers, but gives no report."""
+        self.receipts.clear()
         self.offloaded = self.shed = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 
     def holders(self, statuses: Mapping[NodeId, HolderStatus]) -> Mapping[NodeId, int]:
-        """Return the blocks of each node. A silent home that nobody has asked has the blocks that it has sent out."""
+        """Return the blocks that count on each node.
+
+        While the home answers and has a block, only the copies count that it counts itself, and no cached ones. A
+        silent home that nobody has asked is assumed to have the blocks that it has sent out.
+        """
+        if statuses.get(self.home) is HolderStatus.PRESENT:
+            at_home = self.held.get(self.home, 0)
+            return {node: bits & (self.receipts.get(node, bits) | ~at_home) for node, bits in self.held.items()}
         if self.home in self.held or statuses.get(self.home) not in SILENT:
             return self.held
         sent = 0

@@ -84,12 +84,14 @@ class GradeHandlers(Component):
         # A computer that answers has all parts that its head needs.
         await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
         summary = await self._find_summary()
-        short = await self._census.count_short()
+        short = await self._census.count_short() if recent else 0
         return replace(summary, searching=summary.searching or not recent, watched_short=short), ()
 
     async def _count_watched(self, session: Session, message: CountWatched, payload: memoryview) -> Answer:
-        await self._census.catch_up(doubtful=False)
+        is_recent = await self._census.catch_up(doubtful=False)
         counted = await self._census.count(message.claims)
+        if not is_recent:  # the members that are still to be asked may have the missing copies
+            counted = {claim: one for claim, one in counted.items() if not one.status.under_replicated}
         found = [counted.get(claim, WatchedCopies()) for claim in message.claims]
         return CopiesReply(
             durable=tuple(one.status.durable for one in found),

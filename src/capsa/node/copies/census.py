@@ -31,7 +31,7 @@ from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.features import GROWTH, SUMS
-from capsa.core.messages import SILENT_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
+from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
 from capsa.errors import CapsaError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -313,6 +313,7 @@ class Census(Component):
             began, heads, there = loop_time(), self.other_heads(), self._there()
             met, self._met = self._met, set()
             absent = self._absent()
+            has_changed = absent != self._missed  # copies that were surplus may count now
             everything = began >= self._asked_all_at + self._timing.confirm
             lists: dict[NodeId, set[bytes]] = {}
             for node in sorted(there):
@@ -320,15 +321,17 @@ class Census(Component):
                     lists[node] = await self._list(node)
             here = await self._watch_parts()
             faulty = {fault.part for fault in self.faults()}
-            changed = await self._ask(self._config.node, here, here if everything else faulty)
+            changed = await self._ask(self._config.node, here, here if everything or has_changed else faulty)
             heard = set[NodeId]()
             for node, listed in lists.items():
                 async with _patiently(node):
-                    changed |= await self._ask(node, listed, listed if everything or node in met else faulty)
+                    changed |= await self._ask(
+                        node, listed, listed if everything or has_changed or node in met else faulty
+                    )
                     heard.add(node)
             for node in there - heard:
                 await self._ask(node, set(), set())
-            due = here if everything or met or absent != self._missed else changed | faulty
+            due = here if everything or met or has_changed else changed | faulty
             await self._share_knowledge(sorted(due), heard, absent)
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
@@ -437,17 +440,18 @@ class Census(Component):
 
     async def _ask_for_reports(self, node: NodeId, digests: Sequence[bytes], absent: Sequence[NodeId]) -> set[bytes]:
         """Learn what a computer knows of parts; return those on which it has reported."""
-        reported = set[bytes]()
+        reported, silent = set[bytes](), set(absent)
         if not self._peers.features.can(node, GROWTH):  # capsa 0.1.0
             return reported
+        asked = sorted(silent.union(*(self._parts[digest].held for digest in digests)))
         async with _patiently(node):
-            for some, nodes in product(batched(digests, SUMMED_MAX), [*batched(absent, SILENT_MAX)] or [[]]):
+            for some, nodes in product(batched(digests, SUMMED_MAX), batched(asked, HOLDERS_MAX)):
                 reply = await self._peers.links.ask(node, GetPartHolders(tuple(some), tuple(nodes)))
                 if not isinstance(reply, PartHolders) or len(reply.reports) != len(some):
                     raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
                 for digest, report in zip(some, reply.reports, strict=True):
                     if report is not None:
-                        self._parts[digest].learn(report, nodes, sender=node)
+                        self._parts[digest].learn(report, nodes, sender=node, silent=silent)
                         reported.add(digest)
         return reported
 
