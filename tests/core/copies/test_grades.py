@@ -75,6 +75,8 @@ def test_the_stored_count_is_frozen():
     frozen = "95999701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 91c420" + "01" * 32 + "00 90 c2"
     assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # as capsa 0.4.0 wrote it
     frozen = "959a9701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 90 91c420" + "01" * 32 + "00 90 c2"
+    assert decode(KeptCount, bytes.fromhex(frozen), size_max=1000, grown=True) == kept  # before `conflicts`
+    frozen = "959b9701020304050607 02 94c40168c40166c4016bc400 09 c2 90 90 90 90 90 00 91c420" + "01" * 32 + "00 90 c2"
     assert encode(kept) == bytes.fromhex(frozen)
     for wrong in (frozen.replace("9701", "96"), frozen.replace(" 02 ", " 07 "), frozen[:-2]):
         with pytest.raises(FormatError):

@@ -74,7 +74,7 @@ CASES = [
      "Ben's and Cleo's computers have been off since Friday. Your 2 files have copies there.",
      "Have the computers switched on, and run 'capsa revoke' for one that is lost."),
     (facts(count(asleep=2), off("laptop", 4 * DAY), off("Ben", 4 * DAY), keepers="Ben laptop", alive=0), "risk",
-     "Ben's and your other computers have been off since Friday. Your 2 files have copies there.",
+     "Ben's computer and your computer attic have been off since Friday. Your 2 files have copies there.",
      "Have the computers switched on. If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer "
      "replaces it, or else 'capsa revoke nrqxa5dpoa'. Run 'capsa revoke' for any other that is lost."),
     (facts(count(asleep=2), off("Ben", 9 * DAY, NOW.timestamp() + 20 * DAY), keepers="Ben", alive=0), "working",
@@ -104,9 +104,9 @@ CASES = [
     (facts(count(safe=38, lost=2)), "lost",
      "2 of 40 files could not be found on any computer.", "Run 'capsa repair' to see which."),
     (facts(count(safe=45, unknown=1), off("laptop", HOUR)), "working",
-     "Your other computer has been off since 13:00. One file could not be found.", ""),
+     "Your computer attic has been off since 13:00. One file could not be found.", ""),
     (facts(count(safe=45, unknown=1), off("laptop", -1)), "risk",
-     "Your other computer does not answer. One file could not be found.",
+     "Your computer attic does not answer. One file could not be found.",
      "Have the computers switched on. If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer "
      "replaces it, or else 'capsa revoke nrqxa5dpoa'."),
     (facts(count(safe=1, lost=1, marks=OLD), worst=Grade.SAFE, locked=True), "lost",

@@ -33,7 +33,7 @@ def test_messages_are_frozen(vector):
     if vector["kind"] in ("GradeSummary", "KeepCount"):  # a count and its marks have grown
         for marks in filter(None, (fields.get("marks"), fields["count"] and fields["count"][2])):
             assert marks.pop() == ""
-        assert not fields["count"] or [fields["count"].pop() for _ in range(5)] == [[], [], [], [], []]
+        assert not fields["count"] or [fields["count"].pop() for _ in range(6)] == [0, [], [], [], [], []]
     if vector["kind"] == "Grades":  # each detail has grown by `waived`, `watched` and three fields on targets
         assert all([detail.pop() for _ in range(5)] == [None, False, [], False, 0] for detail in fields["details"])
     assert list(fields.items())[: len(vector["fields"])] == list(vector["fields"].items())

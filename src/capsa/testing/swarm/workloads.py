@@ -1,4 +1,4 @@
-"""What simulated networks are put through: files amid troubles, memberships, snapshots, packs, or all in one."""
+"""What simulated networks are put through: files amid troubles, memberships, snapshots, packs, servers, or all."""
 
 from __future__ import annotations
 
@@ -16,6 +16,8 @@ from capsa.testing.swarm.packs import plans as packs
 from capsa.testing.swarm.packs.life import live_packs
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_plan
+from capsa.testing.swarm.servers import plans as servers
+from capsa.testing.swarm.servers.life import live_servers
 from capsa.testing.swarm.shrinking import fewest, shrink
 from capsa.testing.swarm.snapshots.life import live_snapshots
 from capsa.testing.swarm.snapshots.plans import Does as Deed
@@ -27,7 +29,7 @@ from capsa.testing.swarm.years.life import live_years
 from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years
 
 P = TypeVar("P")
-A = TypeVar("A", MembersPlan, SnapshotsPlan, YearsPlan)
+A = TypeVar("A", MembersPlan, SnapshotsPlan, YearsPlan, servers.ServersPlan)
 
 
 class Workload(Struct, Generic[P], frozen=True):
@@ -68,11 +70,13 @@ FILES: Final = "files"
 MEMBERS: Final = "members"
 SNAPSHOTS: Final = "snapshots"
 PACKS: Final = "packs"
+SERVERS: Final = "servers"
 YEARS: Final = "years"
 WORKLOADS: Final[Mapping[str, Workload[Any]]] = {
     FILES: Workload(draw, live, format_plan, shrink, tuple(Sometimes)),
     MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_acts, tuple(Does)),
     SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_acts, tuple(Deed)),
     PACKS: Workload(packs.draw_packs, live_packs, _describe_snapshots, _shrink_acts, tuple(packs.Deed)),
+    SERVERS: Workload(servers.draw_servers, live_servers, servers.describe_servers, _shrink_acts, tuple(servers.Does)),
     YEARS: Workload(_draw_years, _live_years, describe_years, _shrink_acts, MUST_HAPPEN),
 }

@@ -86,7 +86,7 @@ def test_findings(finding: Finding, level: Level, says: str) -> None:
         ([], 1, [WARNING], "this disk only"),
         (peers("alive", "alive"), 3, [OK], "2 other nodes answer"),
         (peers("alive"), 3, [OK, WARNING], "2 copies"),
-        (peers("alive", "alive"), 2, [OK, NOTE], "one owner holds several"),
+        (peers("alive", "alive"), 2, [OK, NOTE], "one person holds several"),
         (peers("alive", "gone", "suspect"), 4, [NOTE], "1 of 3 other nodes answer; no answer from: node 1, node 2."),
         ([*peers("alive"), *peers("suspect", heard=False)], 3, [NOTE], "never seen: node 0"),
         (peers("gone", "gone"), 3, [ERROR], "No other node answers; 2 are known."),

@@ -127,7 +127,7 @@ class Statements:
         """Check that the disks of the members that a status names have its files."""
         cast = self._cast
         named = [one for one in cast.friends if one in health.keepers]
-        if "another computer of yours" in health.sentence:
+        if "another computer of yours" in health.sentence or "other computers of yours" in health.sentence:
             named += [one for one in cast.living if one != sight.home]
         look = cast.look(named)
         for version in sight.files:

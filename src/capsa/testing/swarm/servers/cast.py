@@ -1,0 +1,132 @@
+"""The nodes of a cluster of one owner, and what the commands report on each."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from itertools import combinations
+from pathlib import Path
+from typing import Final, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.catalog.listing import list_files
+from capsa.api.copies.holders import describe
+from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.wait import wait_for_copies
+from capsa.api.health.status import status_of
+from capsa.api.health.verdict import assess
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import File, file_of
+from capsa.core.health.files import Safety
+from capsa.errors import CapsaError
+from capsa.runtime import concurrently
+from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.machines import Machines
+from capsa.testing.world.members import TIMING, Circle, SimulatedClient
+from capsa.testing.world.wires import Link
+from capsa.testing.world.world import World
+
+T = TypeVar("T")
+
+_QUICK: Final = replace(
+    TIMING, tick=4.0, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=10.0
+)
+_HASTY: Final = replace(_QUICK, repair_after=1.0)
+_SETTLING_SECONDS: Final = 25.0
+_LOCAL_NETWORK: Final = Link(latency_s=0.0005)
+
+
+class Answers(Struct, frozen=True):
+    """What the commands report on one node."""
+
+    listed: tuple[File, ...]
+    described: tuple[File, ...]
+    """The same files, each asked for by its key."""
+    safety: Safety
+    grades: tuple[int, ...]
+    """How many files have each grade."""
+    underreplicated: int
+    conflicts: int
+    lacking: tuple[str, ...]
+    """The files that `verify` names."""
+    is_verified: bool
+    must_wait: bool
+    silent: frozenset[str]
+
+
+async def ask_everything(connection: HomeConnection) -> Answers:
+    """Do what `status`, `ls`, `info`, `verify` and `wait` do."""
+    assessment = await assess(connection, None)
+    summary = assessment.facts.summary
+    listed = tuple([file_of(one.version, one) async for one in list_files(connection, ("",))])
+    verified = await verify_copies(connection)
+    return Answers(
+        listed,
+        described=tuple([await describe(connection, file.key) for file in listed]),
+        safety=assessment.verdict.safety,
+        grades=summary.count.files if summary.count else (),
+        underreplicated=status_of(assessment, connection.home, connection.clock.now()).underreplicated,
+        conflicts=summary.conflicts,
+        lacking=tuple(verified.lacking),
+        is_verified=not verified.missing,
+        must_wait=await wait_for_copies(connection, [], 0) > 0,
+        silent=frozenset(one.called for one in connection.link.gaps.silent),
+    )
+
+
+class Servers(Machines):
+    """Computers of one owner that all store blocks. Commands keep their small files in a real `scratch` folder."""
+
+    def __init__(
+        self, world: World, homes: Sequence[str], copies: int, scratch: Path, *, repairs_soon: bool = False
+    ) -> None:
+        super().__init__(world, Circle(world, homes[:1], copies=copies))
+        for home in homes[1:]:
+            self.circle.add(self.circle.another(home, of=homes[0], via=homes[0]))
+        for home in homes:
+            self.circle.change(
+                home, timing=_HASTY if repairs_soon else _QUICK, segment_size=128 * 1024, preallocation=0
+            )
+            self.host(home).disk.has_journals = False
+        for pair in combinations(homes, 2):
+            world.network.set_link(*pair, _LOCAL_NETWORK)
+        self._folders = {home: lay_out_home(self.circle, home, scratch / home) for home in homes}
+        self.cut_off = frozenset[str]()
+
+    @property
+    def groups(self) -> list[list[str]]:
+        """Return the running nodes on each side of the partition."""
+        running = [home for home in self.homes if self.host(home).running]
+        sides = ([home for home in running if (home in self.cut_off) == side] for side in (False, True))
+        return [side for side in sides if side]
+
+    def split(self, *cut_off: str) -> None:
+        """Let these nodes reach only each other; without any, heal the network."""
+        self.cut_off = frozenset(cut_off)
+        self.world.network.heal()
+        self.world.network.partition(cut_off, [home for home in self.homes if home not in cut_off])
+
+    async def settle(self) -> None:
+        """Wait until the nodes know who answers, and have made the copies that they can."""
+        await asyncio.sleep(_SETTLING_SECONDS)
+
+    async def catch_up(self) -> None:
+        """Settle, and have all nodes read the catalog: the pages that a node fetches may count as further copies."""
+        await self.settle()
+        await concurrently(self.command(home, HomeConnection.contents) for group in self.groups for home in group)
+
+    async def command(self, home: str, work: Callable[[HomeConnection], Awaitable[T]]) -> T:
+        """Run a function of `capsa.api` at a node, and raise its error."""
+
+        async def main(client: SimulatedClient) -> T | CapsaError:
+            keys, clock = self.circle.members[home].keys, self.host(home).clock
+            try:
+                return await work(await connect(client, self._folders[home], keys, clock))
+            except CapsaError as error:
+                return error
+
+        if isinstance(outcome := await self.circle.run(home, main), CapsaError):
+            raise outcome
+        return outcome

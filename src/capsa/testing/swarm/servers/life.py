@@ -1,0 +1,142 @@
+"""One run: the acts of a plan happen one after the other, the nodes are compared, and all is healed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+from unittest import mock
+
+from msgspec.structs import asdict
+
+from capsa.api.catalog.conflicts import acknowledge_conflicts
+from capsa.api.files.remove import remove
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import File
+from capsa.client.scan.jobs import Job, PutOptions
+from capsa.core.health.files import Safety
+from capsa.errors import IncompleteError, NotFoundError
+from capsa.testing.swarm.accounts import Account, account_for
+from capsa.testing.swarm.servers.cast import Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.plans import Act, Does, ServersPlan
+from capsa.testing.swarm.sometimes import Reached
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.folders import scratch_folder
+from capsa.testing.world.members import Content
+from capsa.testing.world.world import World
+
+_KEEP_SECONDS: Final = 15.0
+_SIZES: Final = (100, 100, 3_000)
+_CLOCK_ERROR_SECONDS: Final = 120.0
+
+
+class ServersLife:
+    """A plan, carried out in a world."""
+
+    def __init__(self, world: World, plan: ServersPlan, scratch: Path, done: Counter[str]) -> None:
+        self._plan = plan
+        self._done = done
+        self._servers = Servers(world, plan.homes, plan.copies, scratch, repairs_soon=plan.repairs_soon)
+        self._seen = set[bytes]()
+        """The ids of the versions that a later writer of their key has seen, or whose conflict was acknowledged."""
+
+    async def live(self) -> None:
+        """Run everything; raise a `ViolationError` if an invariant does not hold."""
+        servers = self._servers
+        await servers.gather()
+        await asyncio.sleep(_KEEP_SECONDS + 1)  # until each node has recorded when it saw the others
+        for act in self._plan.acts:
+            servers.world.trace.note("act", act.home, act.does)
+            with suppress(IncompleteError, NotFoundError):  # the key is not there, or a catalog is out of reach
+                await self._do(act)
+                self._done[act.does] += 1
+        servers.split()
+        for host in servers.hosts():
+            host.clock.offset = 0.0
+            if not host.running:
+                servers.start(host.name)
+        [answers] = await self._compare()
+        if answers.safety not in (Safety.SAFE, Safety.EMPTY) or answers.must_wait or not answers.is_verified:
+            violated(Invariant.GREEN_IN_THE_END, repr(answers))
+        expected = await servers.command(servers.homes[0], self._expect_conflicts)
+        if (found := [file.key for file in answers.listed if file.conflict]) != expected:
+            violated(Invariant.CONFLICTS_TOLD, f"{found} are in conflict, not {expected}")
+
+    async def _do(self, act: Act) -> None:
+        servers, host = self._servers, self._servers.host(act.home)
+        match act.does:
+            case Does.COMPARE:
+                await self._compare()
+            case Does.CLOCK:
+                host.clock.offset = -_CLOCK_ERROR_SECONDS
+            case Does.NETWORK:
+                servers.split(*sorted(servers.cut_off ^ {act.home}))
+                await servers.settle()
+            case Does.POWER if host.running:
+                await servers.circle.cut_power(act.home)
+            case _:
+                if not host.running:
+                    servers.start(act.home)
+                    await servers.settle()
+                await servers.command(act.home, partial(self._change, act))
+
+    async def _change(self, act: Act, connection: HomeConnection) -> None:
+        contents, chance = await connection.contents(), self._servers.world.chance
+        if act.does is Does.PUT:
+            self._seen.update(one.id for one in (await contents.look_up(act.key)).versions)
+            data = chance.randbytes(chance.choice(_SIZES))
+            job = Job(act.key, partial(Content, data), len(data))
+            async for stored in connection.files().put([job], PutOptions(new_version=True)):
+                if stored.error is not None:
+                    violated(Invariant.CAN_PUT, f"{act.home}: {stored.error.message}")
+        elif act.does is Does.REMOVE:
+            await remove(connection, act.key, version=None, recursive=False, expected=None)
+        elif act.does is Does.ACKNOWLEDGE:
+            self._seen.update([one.id async for view in contents.scan() for one in view.versions[1:]])
+            await acknowledge_conflicts(connection)
+
+    async def _expect_conflicts(self, connection: HomeConnection) -> list[str]:
+        views = (await connection.contents()).scan()
+        return [view.key async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
+
+    async def _compare(self) -> list[Answers]:
+        """Check that the nodes of each group agree; return the answers of each group."""
+        servers, agreed = self._servers, []
+        await servers.catch_up()
+        for first, *others in servers.groups:
+            answers = await servers.command(first, ask_everything)
+            if answers.silent != set(servers.homes) - {first, *others}:
+                violated(Invariant.SILENCE_TOLD, f"{first} reaches {others}, and names {sorted(answers.silent)}")
+            for file in (*answers.listed, *answers.described):
+                if file.copies and file.copies.wanted != self._plan.copies + 1:
+                    violated(Invariant.NODES_AGREE, f"{first} counts {file.copies} of {file.key}")
+            for other in others:
+                if (theirs := await servers.command(other, ask_everything)) != answers:
+                    violated(Invariant.NODES_AGREE, f"{first} and {other}: {_differences(answers, theirs)}")
+            agreed.append(answers)
+        return agreed
+
+
+def _differences(one: Answers, other: Answers) -> str:
+    def show(value: object) -> object:
+        if isinstance(value, File):
+            return value.key, value.version[:4], value.copies, value.conflict
+        return [*map(show, value)] if isinstance(value, tuple) else value
+
+    ours, theirs = asdict(one), asdict(other)
+    return "; ".join(
+        f"{name} {show(ours[name])} and {show(theirs[name])}" for name in ours if ours[name] != theirs[name]
+    )
+
+
+def live_servers(plan: ServersPlan) -> Account:
+    """Live a plan of servers from its beginning to its end."""
+    with scratch_folder() as scratch, mock.patch("capsa.node.copies.audit._KEEP_SECONDS", _KEEP_SECONDS):
+
+        async def main(world: World, reached: Reached, done: Counter[str]) -> None:
+            await ServersLife(world, plan, scratch, done).live()
+
+        return account_for(plan.seed, len(plan.homes), (str(act.does) for act in plan.acts), main)

@@ -1,0 +1,61 @@
+"""Draw from a seed what happens to a cluster of one owner."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.testing.world.sources import dice
+
+_KEYS: Final = ("a", "a", "b")
+
+
+class Does(StrEnum):
+    """A kind of act."""
+
+    PUT = "store a version"
+    REMOVE = "remove a key"
+    ACKNOWLEDGE = "acknowledge conflicts"
+    POWER = "switch a node off or on"
+    NETWORK = "cut a node off or reconnect it"
+    CLOCK = "set a clock back"
+    COMPARE = "compare all nodes"
+
+
+class Act(Struct, frozen=True):
+    """Something that happens at a node, after the act before it has ended."""
+
+    does: Does
+    home: str
+    key: str
+
+
+class ServersPlan(Struct, frozen=True):
+    """A whole run; each file wants so many `copies` besides that of its writer."""
+
+    seed: int
+    homes: tuple[str, ...]
+    copies: int
+    acts: tuple[Act, ...]
+    repairs_soon: bool
+    """Whether absent nodes count as lost before the nodes are compared, or never."""
+
+
+def draw_servers(seed: int) -> ServersPlan:
+    """Return the plan of a seed."""
+    chance = dice(seed, "plan of servers")
+    homes = ("n1", "n2", "n3", "n4")[: chance.choice((3, 3, 4))]
+    weights = {**dict.fromkeys(Does, 1), Does.PUT: 7, Does.POWER: 4, Does.NETWORK: 3}
+    drawn = chance.choices(list(weights), list(weights.values()), k=chance.randint(3, 7))
+    acts = tuple(Act(does, chance.choice(homes), chance.choice(_KEYS)) for does in (Does.PUT, *drawn, Does.COMPARE))
+    return ServersPlan(seed, homes, chance.randrange(1, len(homes)), acts, repairs_soon=chance.random() < 0.3)
+
+
+def describe_servers(plan: ServersPlan) -> Iterator[str]:
+    """Yield a line for the cluster, and one for each act."""
+    yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the writer's{'; repairs soon' * plan.repairs_soon}"
+    for act in plan.acts:
+        yield f"{act.home} {act.does}{f' ({act.key})' * (act.does in (Does.PUT, Does.REMOVE))}"

@@ -1,0 +1,28 @@
+"""Bugs in what makes the computers of one owner agree."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.testing.swarm.servers.plans import Does
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.workloads import SERVERS as WORKLOAD
+from tests.mutants.mutant import Edit, Mutant, mutant
+
+SERVERS: Final[tuple[Mutant, ...]] = (
+    mutant(
+        "only the writer knows of offline copies",
+        {Invariant.NODES_AGREE},
+        Edit(
+            "node/copies/census.py",
+            """
+            await self._share_knowledge(sorted(due), heard, absent)
+""",
+            """
+            await self._share_knowledge(sorted(due), heard, [])
+""",
+        ),
+        needs=lambda plan: not plan.repairs_soon and any(act.does is Does.POWER for act in plan.acts),
+        workload=WORKLOAD,
+    ),
+)

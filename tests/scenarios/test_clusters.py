@@ -1,0 +1,131 @@
+"""A cluster of one owner: it makes no difference on which node a file was stored, or a command runs."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.api.catalog.conflicts import acknowledge_conflicts
+from capsa.api.copies.holders import find_holders
+from capsa.api.files.remove import remove
+from capsa.api.results import Copies
+from capsa.client.scan.jobs import PutOptions
+from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.health.files import Safety
+from capsa.testing.swarm.servers.cast import Servers, ask_everything
+from capsa.testing.world.world import simulate
+from tests.variants import few
+
+NEW_VERSION = PutOptions(new_version=True)
+
+
+@pytest.fixture
+def in_cluster(tmp_path):
+    def run(story, nodes=3, copies=2, **options):
+        async def main(world):
+            servers = Servers(world, [f"n{number + 1}" for number in range(nodes)], copies, tmp_path, **options)
+            await servers.gather()
+            await story(servers, servers.circle)
+
+        simulate(main, 1)
+
+    return run
+
+
+async def agreed(servers):
+    """What all running nodes answer."""
+    await servers.catch_up()
+    first, *others = [await servers.command(home, ask_everything) for home in servers.groups[0]]
+    assert others == [first] * len(others)
+    return first
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("is_lost", "copies"), [(False, Copies(4, 4, 1)), (True, Copies(3, 4))])
+def test_the_files_of_a_dead_node_count_like_all_others(in_cluster, is_lost, copies):
+    async def story(servers, circle):
+        for home in servers.homes:
+            await circle.put(home, {home: home.encode()})
+        await circle.cut_power("n1")
+        answers = await agreed(servers)
+        assert [file.copies for file in (*answers.listed, *answers.described)] == [copies] * 8
+        assert (answers.must_wait, answers.is_verified, answers.silent) == (is_lost, not is_lost, {"n1"})
+
+    in_cluster(story, nodes=4, copies=3, repairs_soon=is_lost)
+
+
+@pytest.mark.gate
+def test_a_node_that_was_off_during_a_put_counts_on_no_node_until_it_is_back(in_cluster):
+    """As in https://github.com/minio/minio/issues/5380."""
+
+    async def story(servers, circle):
+        await circle.cut_power("n3")
+        await circle.put("n1", {"a": b"a"})
+        answers = await agreed(servers)
+        assert (answers.listed[0].copies, answers.lacking, answers.must_wait) == (Copies(2, 3), ("a",), True)
+        servers.start("n3")
+        assert (await agreed(servers)).listed[0].copies == Copies(3, 3)
+
+    in_cluster(story)
+
+
+@pytest.mark.gate
+def test_a_put_on_the_last_holder_of_a_dead_writers_file_makes_a_copy(in_cluster):
+    async def story(servers, circle):
+        await circle.put("n1", {"data": b"content"})
+        await servers.catch_up()
+        proof = await servers.command("n1", lambda home: find_holders(home, "data", None))
+        [holder] = [one.name for one in proof.holders if not one.here]
+        [other] = {"n2", "n3"} - {holder}
+        await circle.cut_power("n1")
+        await servers.settle()
+        stored = (await circle.put(holder, {"data": b"content"}))["data"]
+        assert (stored.unchanged, stored.durable, stored.wanted) == (False, 2, 2)
+        await circle.cut_power(holder)
+        assert await circle.get_key(other, "data") == b"content"
+
+    in_cluster(story, copies=1)
+
+
+@pytest.mark.gate
+def test_a_removal_while_the_writer_is_off_blames_no_disk(in_cluster):
+    """As in https://github.com/minio/minio/issues/6000, where a deleted object looks like a damaged one."""
+
+    async def story(servers, circle):
+        await circle.put("n3", {"keep": b"keep", "old": b"old"})
+        await circle.cut_power("n3")
+        await servers.command("n1", lambda home: remove(home, "old", version=None, recursive=False, expected=None))
+        await servers.settle()
+        await circle.cut_power("n1")  # so that the release does not reach the writer
+        await circle.run("n2", lambda client: client.link.ask(EmptyBin(), BinEmptied))
+        servers.start("n3")
+        await servers.settle()
+        assert not (await circle.run("n2", lambda client: client.link.ask(Status(), StatusReply))).missed
+        answers = await agreed(servers)
+        assert (answers.safety, [file.key for file in answers.listed]) == (Safety.SAFE, ["keep"])
+
+    in_cluster(story)
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("ending", few(["acknowledgement", "write"]))
+def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_cluster, ending):
+    async def story(servers, circle):
+        await circle.put("n2", {"plan": b"first", "in turn": b"first"})
+        await circle.cut_power("n2")
+        await circle.put("n1", {"plan": b"second", "in turn": b"second"}, NEW_VERSION)
+        await circle.put("n1", {"plan": b"third"}, NEW_VERSION)
+        await circle.cut_power("n1")
+        servers.start("n2")
+        await circle.put("n2", {"plan": b"last"}, NEW_VERSION)
+        servers.start("n1")
+        answers = await agreed(servers)
+        assert (answers.conflicts, [file.key for file in answers.described if file.conflict]) == (1, ["plan"])
+        assert await circle.get_key("n2", "plan") == b"third"
+        if ending == "write":
+            await circle.put("n1", {"plan": b"merged"}, NEW_VERSION)
+        else:
+            assert await servers.command("n2", acknowledge_conflicts) == 1
+        assert not (await agreed(servers)).conflicts
+
+    in_cluster(story, nodes=2, copies=1)
