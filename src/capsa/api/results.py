@@ -550,6 +550,8 @@ class RecoveredHome(Struct, frozen=True):
     damaged_snapshots: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     """As in `Replacement`."""
+    computers: int = 0
+    """How many of the owner's other computers answered. Together, they count as one of the members."""
 
 
 def moment_if(seconds: float) -> datetime | None:

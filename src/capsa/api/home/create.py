@@ -333,6 +333,7 @@ async def recovering(
                 complete=missing.is_nothing and not report.may_lack_newer,
                 missing=tuple(missing.paths),
                 damaged_snapshots=tuple(missing.snapshots),
+                computers=recovered.computers,
             )
             yield replace(connection, facts=facts), found
     except BaseException:
@@ -381,7 +382,7 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
     warnings = [_few_answers(recovered.answered, recovered.others)] if has_few else []
-    if has_few and recovered.computers:
+    if recovered.computers and recovered.others == 1:  # that one member is the owner
         warnings = _silent_computers(recovered, roster, owner)
     for devices, sentence in (
         (recovered.fallen_back, _FALLEN_BACK),
@@ -393,7 +394,7 @@ def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_sourc
 
 
 def _silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:
-    """Say whose files may be missing, although one of the owner's own computers has answered.
+    """Say whose files may be missing, in a network that has only the owner's own computers.
 
     A computer that answers hides none of its own changes, so the number of members does not matter.
     """
