@@ -45,8 +45,8 @@ from capsa.platform.shell import quote
 
 EXPLANATION: Final = (
     "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "
-    "here appear on your other devices. So the command also adds a node to a cluster of your own computers. If the network "
-    "has other members, and fewer than three of them answer, the newest files may be missing. In that "
+    "here appear on your other devices. So the command also adds a node to a cluster of your own computers. If the "
+    "network has other members, and fewer than three of them answer, the newest files may be missing. In that "
     "case, repeat the command when more members are online.\n\n"
     "--from recovers from a target. That needs only the recovery words, and no member has to be online. The target is "
     "only read. Keep it connected until your files are restored. With a recovery kit or a contact card, --from also "

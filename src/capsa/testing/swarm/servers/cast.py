@@ -19,6 +19,7 @@ from capsa.api.health.status import status_of
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import File, file_of
+from capsa.client.copies.replication import ask_summary
 from capsa.core.health.files import Safety
 from capsa.errors import CapsaError
 from capsa.runtime import concurrently
@@ -31,7 +32,7 @@ from capsa.testing.world.world import World
 T = TypeVar("T")
 
 _QUICK: Final = replace(
-    TIMING, tick=4.0, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=10.0
+    TIMING, tick=4.0, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
 _SETTLING_SECONDS: Final = 25.0
@@ -113,9 +114,18 @@ class Servers(Machines):
         await asyncio.sleep(_SETTLING_SECONDS)
 
     async def catch_up(self) -> None:
-        """Settle, and have all nodes read the catalog: the pages that a node fetches may count as further copies."""
+        """Settle, and have all nodes read the catalog and the claims.
+
+        The pages of a silent writer that a node fetches become further copies, which the others find a little later.
+        """
+
+        async def look(connection: HomeConnection) -> None:
+            await connection.contents()
+            await ask_summary(connection.link)
+
         await self.settle()
-        await concurrently(self.command(home, HomeConnection.contents) for group in self.groups for home in group)
+        await concurrently(self.command(home, look) for group in self.groups for home in group)
+        await asyncio.sleep(_QUICK.confirm_returned)
 
     async def command(self, home: str, work: Callable[[HomeConnection], Awaitable[T]]) -> T:
         """Run a function of `capsa.api` at a node, and raise its error."""
