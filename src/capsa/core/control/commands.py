@@ -28,7 +28,7 @@ from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
 from capsa.core.members.choices import CopyRule
-from capsa.core.members.named_nodes import Away
+from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
     LIST_MAX,
@@ -322,6 +322,10 @@ class HeadsReply(Message, frozen=True, array_like=True):
     code = 120
     heads: Blobs
     last: Blob = b""
+    silent: NamedNodes = ()
+    """The owner's other computers that do not answer, and so may have newer heads."""
+    has_other_members: bool = False
+    """Whether the network has other owners, whose files are in catalogs of their own."""
 
 
 class TakeHeadLock(Message, frozen=True, array_like=True):
@@ -350,6 +354,8 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     revoked: Ids = ()
     keeps_replaced: bool = False
     offered: PageClaims = ()
+    has_other_writers: bool = False
+    """Whether the owner has, or had, another computer. Only then can writes conflict."""
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):
@@ -403,6 +409,13 @@ class CopiesWithout(Message, frozen=True, array_like=True):
     code = 170
     claims: Claims16
     nodes: Ids
+
+
+class CountWatched(Message, frozen=True, array_like=True):
+    """Ask as `Copies` does, for claims of the owner's other computers. The members are asked first, if that is due."""
+
+    code = 256
+    claims: Claims16
 
 
 class CopiesReply(Message, frozen=True, array_like=True):
@@ -544,6 +557,7 @@ _REPLIES: Replies = {
     PublishHead: HeadPublished,
     Copies: CopiesReply,
     CopiesWithout: CopiesReply,
+    CountWatched: CopiesReply,
     Retire: Done,
     Reprieve: Done,
     EndClaims: Done,
