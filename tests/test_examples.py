@@ -50,6 +50,7 @@ OUTPUTS = {
         "b'Metropolis,1927\\n'",
         "24 recovery words",
         "alone",
+        "b'Salve!'",
         "",
     ],
 }

@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.cluster.control import Cluster
+from capsa.api.cluster.control import Cluster, _configure
 from capsa.api.cluster.layout import MANIFEST_FILE
 from capsa.api.home.folder import Home
+from capsa.api.home.settings import read_settings
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
 from capsa.platform.locks import folder_locked
 
@@ -57,7 +58,7 @@ async def test_the_users_files_survive_the_removal(cluster, tmp_path):
     with pytest.raises(HomeError, match="node 1"):
         await cluster.start()
     await cluster.remove()
-    assert {path.name for path in cluster.folder.iterdir()} == {"1", "2", "film.mkv"}
+    assert {path.name for path in cluster.folder.iterdir()} == {"1", "1.log", "2", "2.log", "film.mkv"}
     assert Home.exists(cluster.folder / "1") and Home.exists(tmp_path / "moved")
 
 
@@ -144,3 +145,9 @@ async def test_a_manifest_that_is_not_understood_is_refused(tmp_path, change):
 def test_a_wrong_number_of_nodes_is_refused(nodes):
     with pytest.raises(UsageError, match="cannot have"), capsa.local_cluster(nodes):
         pass
+
+
+async def test_a_node_that_listens_on_all_interfaces_is_dialled_on_loopback(cluster):
+    await cluster.create(1)
+    _configure(cluster.folder / "1", ["tcp://0.0.0.0:5000"])
+    assert read_settings(cluster.folder / "1").peers == ("tcp://127.0.0.1:5000",)

@@ -19,6 +19,7 @@ from capsa.api.home.create import found_with_computers
 from capsa.api.home.running_node import OnSilent, attempts, stop_node
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError, from_os_error
+from capsa.net.transports.urls import expand_wildcards
 from capsa.platform.locks import folder_locked
 from capsa.stores.ownership import make_folder
 
@@ -210,7 +211,8 @@ class Cluster:
 def _configure(home: Path, peers: Sequence[str]) -> None:
     """Write the addresses to connect to, and the cluster's default for each setting that the user has not chosen."""
     chosen = {name: value for name, value in asdict(read_settings(home)).items() if value is not None}
-    write_settings(home, replace(_DEFAULT_SETTINGS, **chosen | {"peers": tuple(peers)}))
+    chosen["peers"] = expand_wildcards(peers, lambda: ["127.0.0.1"])  # the user may have opened a node to the network
+    write_settings(home, replace(_DEFAULT_SETTINGS, **chosen))
 
 
 def _check_can_run(node: ClusterNode) -> None:

@@ -152,7 +152,8 @@ def delete_nodes(folder: Path, manifest: Manifest) -> None:
     for home in homes:
         with suppress(OSError):  # it is missing, or it is the user's
             home.rmdir()
-        log_of(home).unlink(missing_ok=True)
+        if not os.path.lexists(home):  # else the log may be the user's, too
+            log_of(home).unlink(missing_ok=True)
     (folder / MANIFEST_FILE).unlink()
 
 

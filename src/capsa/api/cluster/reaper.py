@@ -14,8 +14,10 @@ def main(folder: str) -> None:
     from pathlib import Path
 
     from capsa.api.cluster.control import Cluster
+    from capsa.api.cluster.layout import read_manifest
 
-    asyncio.run(Cluster(Path(folder)).remove())
+    if read_manifest(Path(folder)) is not None:  # else the program was killed before it had created any node
+        asyncio.run(Cluster(Path(folder)).remove())
     shutil.rmtree(folder, ignore_errors=True)
 
 
