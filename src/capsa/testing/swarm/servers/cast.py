@@ -72,7 +72,8 @@ async def ask_everything(connection: HomeConnection) -> Answers:
         conflicts=summary.conflicts,
         lacking=tuple(verified.lacking),
         is_verified=not verified.missing,
-        must_wait=await wait_for_copies(connection, [], 0) > 0,
+        # Only its writer waits for a catalog that lists no file.
+        must_wait=bool(listed) and await wait_for_copies(connection, [], 0) > 0,
         silent=frozenset(one.called for one in connection.link.gaps.silent),
     )
 
