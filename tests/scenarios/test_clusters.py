@@ -70,19 +70,22 @@ def test_a_node_that_was_off_during_a_put_counts_on_no_node_until_it_is_back(in_
 
 
 @pytest.mark.gate
-def test_a_put_on_the_last_holder_of_a_dead_writers_file_makes_a_copy(in_cluster):
+def test_a_put_on_the_last_holder_of_a_dead_writers_file_reports_the_lack_and_hides_no_edit(in_cluster):
     async def story(servers, circle):
         await circle.put("n1", {"data": b"content"})
         await servers.catch_up()
         proof = await servers.command("n1", lambda home: find_holders(home, "data", None))
         [holder] = [one.name for one in proof.holders if not one.here]
-        [other] = {"n2", "n3"} - {holder}
-        await circle.cut_power("n1")
+        servers.split("n1")
         await servers.settle()
+        await circle.put("n1", {"data": b"edited"}, NEW_VERSION)
+        await circle.put(holder, {"other": b"advances the logical clock"})
         stored = (await circle.put(holder, {"data": b"content"}))["data"]
-        assert (stored.unchanged, stored.durable, stored.wanted) == (False, 2, 2)
-        await circle.cut_power(holder)
-        assert await circle.get_key(other, "data") == b"content"
+        assert (stored.unchanged, stored.durable, stored.wanted) == (True, 1, 2)
+        servers.split()
+        await servers.settle()
+        await servers.catch_up()
+        assert await circle.get_key(holder, "data") == b"edited"
 
     in_cluster(story, copies=1)
 

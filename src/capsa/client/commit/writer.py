@@ -74,8 +74,8 @@ class Catalog:
         restored from an old backup. Versions without a copy that counts are given up: the same bytes, put again,
         replace them. Copies on nodes that are offline count, as far as the node knows of them.
 
-        A version is also given up if its writer is offline, and no other node that answers has it: nobody would send
-        its blocks to these nodes.
+        If its writer is offline, and no other node that answers has it, only this computer's copy counts. It is not
+        given up: a new version would hide what the writer has changed or removed since.
         """
         proven = await prove_each(self._link, versions, home=self._owner.device, shape=self._shape)
         stranded = await self._find_stranded(proven)
@@ -85,8 +85,7 @@ class Catalog:
         if known and not await do_all_answer(self._link):
             proven = [_with_offline(copies, known.get(copies.version.claim)) for copies in proven]
             self._out_of_reach.update(claim for claim, one in known.items() if not one.is_lost_at_nodes)
-        proven = [replace(one, durable=0, offline=0) if one.version.claim in stranded else one for one in proven]
-        self._out_of_reach |= stranded
+        proven = [replace(one, durable=1, offline=0) if one.version.claim in stranded else one for one in proven]
         self._given_up.update(copies.version.claim for copies in proven if not copies.durable)
         self._under_replicated.update(
             (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.durable

@@ -93,6 +93,8 @@ class GradeHandlers(Component):
         if not is_recent:  # the members that are still to be asked may have the missing copies
             counted = {claim: one for claim, one in counted.items() if not one.status.under_replicated}
         found = [counted.get(claim, WatchedCopies()) for claim in message.claims]
+        statuses = [one.status for one in found]
+        safe = await self._targets.locations.find_safe(message.claims, statuses) if self._targets else ()
         return CopiesReply(
             durable=tuple(one.status.durable for one in found),
             wanted=tuple(one.status.wanted for one in found),
@@ -100,6 +102,7 @@ class GradeHandlers(Component):
             away=tuple(self._liveness.away({node for one in found for node in one.silent})),
             offloaded=tuple(place for place, one in enumerate(found) if one.is_offloaded),
             blocks=tuple(one.blocks for one in found),
+            safe_on_targets=safe,
         ), ()
 
     async def _find_summary(self) -> g.GradeSummary:

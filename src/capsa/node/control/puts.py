@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
@@ -174,19 +172,8 @@ class PutHandlers(Component):
             tuple(self._liveness.away(offline)),
             tuple(index for index, claim in enumerate(claims) if claim in offloaded),
             tuple(await self._on_disk(self._state.copies.block_counts, claims)) if inherits else (),
-            () if lost else await self._find_safe_on_targets(claims, found),
+            () if lost or self._targets is None else await self._targets.locations.find_safe(claims, found),
         ), ()
-
-    async def _find_safe_on_targets(self, claims: Sequence[bytes], copies: Sequence[CopyStatus]) -> tuple[int, ...]:
-        """Return `CopiesReply.safe_on_targets`."""
-        if self._targets is None or not (rule := self._targets.locations.rule()).replace_members:
-            return ()
-        having = await self._targets.locations.find_targets(claims)
-        return tuple(
-            place
-            for place, (claim, status) in enumerate(zip(claims, copies, strict=True))
-            if status.durable and status.under_replicated and rule.is_enough(having.get(claim, ()), status.wanted - 1)
-        )
 
     async def _end_claims(self, session: Session, message: c.EndClaims, payload: memoryview) -> Answer:
         note = self._releases.parse(message.release)

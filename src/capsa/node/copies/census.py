@@ -101,7 +101,8 @@ class Census(Component):
         """The digests of the other computers' heads, and the nodes that were there, when the last look began."""
         self._missed: list[NodeId] = []
         """The members that did not answer then."""
-        self._looked_at = self._asked_all_at = self._rest_until = -math.inf
+        self._looked_at = self._asked_all_at = self._rest_until = self._glance_until = -math.inf
+        self._glance = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
         """The nodes that answered the last look; computers of the owner with the digest of their head before it."""
 
@@ -124,10 +125,10 @@ class Census(Component):
         """
         if not self.other_heads():
             return True
-        faults = self.faults()
-        doubtful = doubtful or bool(faults) or self._tried != self.heard.keys()
+        has_faults, is_being_copied = self._glance_at_faults()
+        doubtful = doubtful or has_faults or self._tried != self.heard.keys()
         pause = self._timing.confirm_returned if doubtful else self._timing.confirm
-        if any(fault.grade in _LACKING and fault.home in self.heard for fault in faults) and not self.unanswered():
+        if is_being_copied and not self.unanswered():
             pause = min(pause, self._timing.hedge)  # that home is making the copies, and counts them at once
         changed = not self._is_recent() or self._there() - (self._tried - self._met) or self._absent() != self._missed
         if (changed or loop_time() >= self._looked_at + pause) and loop_time() >= self._rest_until:
@@ -136,6 +137,17 @@ class Census(Component):
                 self._worker.wake()
             await wait_at_most(self._timing.hedge, self._idle)
         return self._is_recent()
+
+    def _glance_at_faults(self) -> tuple[bool, bool]:
+        """Return whether any claim is not safe, and whether the home of one that lacks copies answers.
+
+        The result is kept for a moment: it takes a pass over all parts, and a command may ask once for each file.
+        """
+        if loop_time() >= self._glance_until:
+            faults = self.faults()
+            self._glance = bool(faults), any(one.grade in _LACKING and one.home in self.heard for one in faults)
+            self._glance_until = loop_time() + self._timing.hedge
+        return self._glance
 
     def confirming(self) -> set[NodeId]:
         """Return the nodes that have listed their claims since the other computers' heads last changed."""
@@ -336,7 +348,7 @@ class Census(Component):
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
-            self._missed = absent
+            self._missed, self._glance_until = absent, -math.inf
             self._asked_all_at = began if everything else self._asked_all_at
             self._rest_until = loop_time() + min(rest_after(loop_time() - began), self._timing.confirm_returned)
         finally:

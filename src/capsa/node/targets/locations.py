@@ -26,6 +26,7 @@ from capsa.core.copies.locations import (
     find_counting_targets,
     lacked_by_all,
 )
+from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.core.targets.layout import parse_state_name
@@ -81,6 +82,17 @@ class TargetLocations(Component):
             (one.id, one.listing, one.revision, one.id in rule.usable, one.shares_disk)
             for one in self._registry.records.values()
         ]
+
+    async def find_safe(self, claims: Sequence[bytes], copies: Sequence[CopyStatus]) -> tuple[int, ...]:
+        """Return `CopiesReply.safe_on_targets`."""
+        if not (rule := self.rule()).replace_members:
+            return ()
+        having = await self.find_targets(claims)
+        return tuple(
+            place
+            for place, (claim, status) in enumerate(zip(claims, copies, strict=True))
+            if status.durable and status.under_replicated and rule.is_enough(having.get(claim, ()), status.wanted - 1)
+        )
 
     async def find_targets(
         self, claims: Sequence[bytes], rule: TargetRule | None = None

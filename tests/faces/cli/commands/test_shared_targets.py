@@ -13,6 +13,7 @@ import pytest
 import capsa
 from capsa.api.backup.order import SCHEDULED, BackupOrder
 from capsa.api.backup.run import back_up
+from capsa.api.catalog.listing import list_files
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.core.schedule import FolderRule
@@ -382,3 +383,19 @@ def test_an_older_disk_adds_its_past_to_that_of_an_emptied_one(ann):
     ann("bin", "restore", "--at", day_number(1), code=Exit.FEWER_COPIES)
     ann("get", "-r", "docs", "-o", ann.folder / "out")
     assert read(ann.folder / "out" / "docs") == before
+
+
+def test_a_running_node_lists_the_first_computers_files_as_safe_on_the_disk(ann):
+    async def look(client):
+        await client.status()
+        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
+            listed.extend([one async for one in list_files(connection, ("",))])
+        raise InterruptedError
+
+    listed = []
+    ann.make("large", MB)
+    ann.backup("--to", ann.usb)
+    set_up_laptop(ann)
+    with at_the_laptop(ann), pytest.raises(InterruptedError):
+        asyncio.run(capsa.run_node(ann.home, faces=[look], listen=[], lan=False, map_port=False))
+    assert {one.is_safe_on_targets for one in listed} == {True}

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.backup import mass_changes
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.desktop.backups import LocalBackups, add_backup, back_up_soon, list_local_backups
 from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
@@ -90,7 +91,7 @@ async def stop_backup(call: Call, body: LocalPath) -> None:
 @routes.add("POST", f"{_BACKUPS}/meant", local=True)
 async def confirm_changes(call: Call) -> None:
     """Acknowledge that the deletions and changes so far were intended."""
-    await call.client.acknowledge()
+    await mass_changes.confirm_changes(await call.connection(), "")  # the page has not asked about conflicts
 
 
 @routes.add("POST", f"{_BACKUPS}/acknowledge-lost-catalogs", local=True)
