@@ -235,6 +235,9 @@ async def _update(
         advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
         if done.lacking == done.elsewhere:
             advice = "Plug in your other targets, and run 'capsa target sync'. If they are gone, back up each folder."
+        elif (await connection.roster()).revoked_devices(connection.home.owner):
+            # An incomplete update passes on no releases, so a recovery may have brought claims that nothing needs.
+            advice += " If 'capsa verify' finds nothing missing, run 'capsa repair --release-unneeded'."
         return outcome("failed", done.copied, done.repaired, 0, line.failure, advice, elsewhere=done.elsewhere)
     if line.fault is Condition.DAMAGED:
         failure, advice = f"{line.name} has lost data during its update.", "Run 'capsa target sync --check'."

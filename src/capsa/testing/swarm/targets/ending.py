@@ -12,6 +12,7 @@ from itertools import count
 from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog.listing import list_files
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.wait import wait_for_copies
@@ -149,6 +150,12 @@ class Ending:
             cast.tell(f"  {home} gives up {len(versions)} versions and {len(damaged)} snapshots")
             cast.reached.note(Seen.LOSS_NAMED)
         await self._statements.run(how, give_up)
+        if cast.revoked:
+            await cast.command(how, self._release_if_advised)
+
+    async def _release_if_advised(self, connection: HomeConnection) -> None:
+        if any("--release-unneeded" in one.advice for one in await sync_targets(connection)):
+            await repair_copies(connection, release_unneeded=True)
 
     async def _repair_at(self, home: str) -> None:
         for medium in self._shelf:
