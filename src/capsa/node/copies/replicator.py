@@ -388,6 +388,9 @@ class Replicator(Component):
             released = {item.claim for item in part.items} - set(claims)
             await self._on_disk(self._copies.expect, part, self._liveness.holders(), released)
         await self._send_missing(part, set(claims))
+        if self._members.chain.foreign:
+            # An old disk image adopts its own later claims from a target, which may lack some of their blocks.
+            await self._inheritance.bring_home(part, set(claims))
 
     async def _complete_inherited(self, part: ClaimPart) -> None:
         """Make the missing copy here, which takes no upload; but on other nodes if all that is missing is much.
