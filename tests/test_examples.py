@@ -12,6 +12,7 @@ import pytest
 
 import capsa
 from capsa.core.ids import BlockId, format_block_id
+from tests.walks.pages import example
 
 DOCS = Path(__file__).parents[1] / "docs"
 _PYTHON = re.compile(r"^```python\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -33,13 +34,13 @@ def run(code: str, folder: Path) -> str:
     return result.stdout
 
 
+GUIDE_OUTPUTS = {
+    example("a cluster as a fixture"): "b'Salve!'",
+    example("three peers"): "Bob has joined\nAlice has joined\n3\nCarol Hello!",
+    example("a stream"): "zeros.bin 20000000",
+    example("a transport"): "All conformance tests have passed.",
+}
 OUTPUTS = {
-    "guides/programming.md": [
-        "b'Salve!'",
-        "Bob has joined\nAlice has joined\n3\nCarol Hello!",
-        "zeros.bin 20000000",
-        "All conformance tests have passed.",
-    ],
     "reference/peer.md": ["HELLO (14 bytes)"],
     "reference/python.md": [
         "1 of 1 copies\nfilms/film.mkv 3000000\nb'Salve!'",
@@ -57,6 +58,8 @@ OUTPUTS = {
 
 
 def cases():
+    for number, (code, output) in enumerate(GUIDE_OUTPUTS.items()):
+        yield pytest.param(code, output, id=f"guide {number}", marks=pytest.mark.full)
     for page, outputs in OUTPUTS.items():
         for number, (code, output) in enumerate(zip(examples(page), outputs, strict=True)):
             mark = pytest.mark.steady if page == "reference/peer.md" else pytest.mark.full
@@ -72,6 +75,6 @@ def test_each_example_runs_by_itself(tmp_path, code, output):
 @pytest.mark.steady
 def test_a_block_is_named_without_capsa(tmp_path: Path) -> None:
     (tmp_path / "BLOCK").write_bytes(b"Salve!")
-    [example] = examples("design/format.md")
-    digest, name = run(example, tmp_path).split()
+    [code] = examples("design/format.md")
+    digest, name = run(code, tmp_path).split()
     assert format_block_id(BlockId(bytes.fromhex(digest))) == name

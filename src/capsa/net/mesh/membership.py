@@ -35,6 +35,8 @@ _STALL_SECONDS: Final = 5.0
 """After a longer gap between two ticks, this process was stopped itself, and the others' silence means nothing."""
 _ANSWER_SECONDS: Final = 10.0
 _GOODBYE_SECONDS: Final = 2.0
+_REPORT_SECONDS: Final = 0.8
+"""A failed bootstrap is logged once its backoff is this long. A busy peer ends some handshakes at first."""
 _DIALS_MAX: Final = 32
 
 _log = logging.getLogger(__name__)
@@ -181,7 +183,7 @@ class Membership(TaskOwner):
                 pass
             except CapsaError as error:
                 self.bootstrap_failure = _explain(address, error)
-                if reported != self.bootstrap_failure:
+                if reported != self.bootstrap_failure and pause >= _REPORT_SECONDS:
                     reported = self.bootstrap_failure
                     is_mistake = isinstance(error, UnprovenError | UsageError)
                     _log.log(logging.WARNING if is_mistake else logging.INFO, "%s", reported)
