@@ -155,7 +155,7 @@ async def test_two_commands_that_remove_the_same_at_once(tmp_path: Path) -> None
             await put_all(ann, tmp_path, ["a", "b"])
             first, second = await remove(ann, "a", "b"), await remove(other, "a", "b")
         assert [one.error is None for one in first] == [True, True]
-        assert [type(one.error) for one in second] == [NotFoundError, NotFoundError]
+        assert [isinstance(one.error, NotFoundError) for one in second] == [True, True]
 
 
 @pytest.mark.gate

@@ -35,7 +35,7 @@ async def test_who_answers_where(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
             assert await probe(network, address, "ann") == "silent"
         monkeypatch.undo()
         assert await probe(network, address, "ann") == "silent"
-        assert await probe(network, "udp://127.0.0.1:1", "ann") == "other"
+        assert await probe(network, "udp://127.0.0.1:1", "ann") == "silent"  # it was not dialled
 
         async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
