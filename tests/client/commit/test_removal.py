@@ -17,6 +17,7 @@ from capsa.client.scan.walk import walk
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.view import KeyView
 from capsa.core.control import commands as c
+from capsa.core.files.names import NotStoredError
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, SurpriseError
 from tests.node.liar import lying
@@ -155,7 +156,7 @@ async def test_two_commands_that_remove_the_same_at_once(tmp_path: Path) -> None
             await put_all(ann, tmp_path, ["a", "b"])
             first, second = await remove(ann, "a", "b"), await remove(other, "a", "b")
         assert [one.error is None for one in first] == [True, True]
-        assert [isinstance(one.error, NotFoundError) for one in second] == [True, True]
+        assert [type(one.error) for one in second] == [NotStoredError, NotStoredError]
 
 
 @pytest.mark.gate
