@@ -219,28 +219,23 @@ async def restore_at(
         what = "No computer that answers has its catalog from that time. An earlier catalog is used if possible."
         error = UnreachableError(what, "Try again when more computers are on, or give another time.")
         yield FailedFile(f"computer {format_id(device)[:8]}", error)
-    expired = await find_expired(connection, past, before)
-    for failure in expired.failures:
+    expired = await find_expired(connection, past, before, nodes)
+    for failure in expired:
         yield failure
     key, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
     if key and await anext(past.scan_folder(key), None) is None:
-        if expired.failures:  # it may well have been stored
+        if expired:  # it may well have been stored
             return
-        raise expired.doubt or NotFoundError(
-            f"{key} was not stored at that time.", "Give another time, or leave out the name."
-        )
+        raise NotFoundError(f"{key} was not stored at that time.", "Give another time, or leave out the name.")
     if confirm_removal:
         await _check_may_remove_from(connection, key)
-    is_complete, has_found_any = not (lacking or expired.failures), False
+    is_complete = not (lacking or expired)
     async with snapshot_service(connection) as service:  # also lets one such command run at a time
         async for stored in rewind(files, past, key, progress):
-            is_complete, has_found_any = is_complete and stored.error is None, True
+            is_complete = is_complete and stored.error is None
             yield result_of(stored)
         async for one in Revival(files, service, progress).run(past, key):
-            has_found_any = True
             yield result_of(one) if isinstance(one, Stored) else Snapshot.of(one)
-    if expired.doubt and is_complete and not (has_found_any or confirm_removal):
-        raise expired.doubt
     if on_added:
         count = 0
         async for _ in find_added(await connection.contents(), past, key):

@@ -2,54 +2,55 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
-
-from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile
 from capsa.api.targets.listing import ask_targets
 from capsa.client.snapshots.rewind import PastContents
-from capsa.core.catalog.old_heads import find_forgotten
+from capsa.core.catalog.heads import Head
+from capsa.core.catalog.old_heads import find_doubtful, find_forgotten
+from capsa.core.control.catalog import FindOldHeads
 from capsa.core.control.claims import Whereabouts, WhereaboutsReply
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.features import said_features
 from capsa.core.members.roster import Roster
+from capsa.core.messages import OldHeads
 from capsa.core.snapshots.moments import show_moment
 from capsa.errors import NotFoundError
 
 _DAY_SECONDS: Final = 86400
+_ACCURACY_SECONDS: Final = 3600
+"""A catalog that arrived within this time before the wanted moment counts as the catalog of that moment."""
 
 
-class ExpiredPast(Struct, frozen=True):
-    """What an earlier catalog lacks."""
+async def find_expired(
+    connection: HomeConnection, past: PastContents, before: float, nodes: Sequence[NodeId]
+) -> list[FailedFile]:
+    """Return a failure for each computer whose part of the catalog of a Unix time has expired, or may have.
 
-    failures: list[FailedFile]
-    """One for each of the owner's computers whose part of that catalog is no longer kept."""
-    doubt: NotFoundError | None
-    """What to raise if that catalog has nothing to restore, because a later one may have expired unseen."""
-
-
-async def find_expired(connection: HomeConnection, past: PastContents, before: float) -> ExpiredPast:
-    """Judge the catalog that was found for a Unix time."""
+    `past` is the catalog that was found for that time by asking these `nodes`, by default all.
+    """
     roster, current = await connection.roster(), (await connection.contents()).newest.values()
     ripe = connection.clock.now() - await _shortest_period(connection)
     added = roster.devices_added(connection.home.owner)
-    error = NotFoundError(
-        "No computer that answers knows what it had stored at that time.",
-        "Give a later time, or try again when more computers are on.",
-    )
-    forgotten = find_forgotten(past.heads, current, added, before=before, ripe=ripe)
-    failures = [FailedFile(f"computer {_name(roster, device)}", error) for device in forgotten]
-    if before > ripe or all(head.device == connection.home.node or head in past.heads for head in current):
-        return ExpiredPast(failures, None)
-    return ExpiredPast(
-        failures,
-        NotFoundError(
-            "Nothing was found to restore, but files of that time may have expired.",
-            f"The bins are certain to reach back only to {show_moment(int(ripe))}.",
-        ),
-    )
+    errors: dict[NodeId, NotFoundError] = {}
+    if before <= ripe:
+        reply = await connection.link.ask(FindOldHeads(max(0, int(before) - _ACCURACY_SECONDS), tuple(nodes)), OldHeads)
+        earlier = [Head.parse(signed, connection.home.network) for signed in reply.heads]
+        others = [head for head in current if head.device != connection.home.node]
+        for head in find_doubtful(past.heads, earlier, others):
+            errors[head.device] = NotFoundError(
+                f"Its catalog from {show_moment(head.created)} is used, but a later one may have expired.",
+                f"Check the restored files. The bins are certain to reach back only to {show_moment(int(ripe))}.",
+            )
+    for device in find_forgotten(past.heads, current, added, before=before, ripe=ripe):
+        errors[device] = NotFoundError(
+            "No computer that answers knows what it had stored at that time.",
+            "Give a later time, or try again when more computers are on.",
+        )
+    return [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
 
 
 async def _shortest_period(connection: HomeConnection) -> int:

@@ -16,11 +16,15 @@ from capsa.api.backup.run import back_up
 from capsa.api.catalog.listing import list_files
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.view.access_keys import AccessKeys
+from capsa.core.catalog.labels import Labels
 from capsa.core.schedule import FolderRule
+from capsa.errors import CapsaError
 from capsa.faces.cli.exits import Exit
 from capsa.node.targets import recovery
 from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
 from tests.faces.cli.inprocess import run
+from tests.scenarios.test_programs import DESTROYER, Program
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -331,19 +335,27 @@ def test_the_past_is_the_same_whichever_store_a_recovery_reads_first(ann, is_rev
 
 
 def test_going_back_fails_if_a_catalog_has_expired_between_two_updates_of_the_laptop(ann):
+    (note := ann.folder / "note").write_text("Its data outlives its first path.")
+    ann("put", note, "--as", "notes/old", "--copies", 0)
     ann.backup("--to", ann.usb)
     work = set_up_laptop(ann)
     with at_the_laptop(ann):
         ann("target", "sync")
     ann.on(2, "backup", work)
     ann.on(5, "rm", "-r", "work", "--from-snapshots")
+    ann("mv", "notes/old", "notes/new")
     for day in (5, 6, 8, 40, 45, 50):
         ann.make(f"day {day}", 9)
         ann.on(day, "backup", ann.docs)
     with at_the_laptop(ann):
         ann("target", "sync")
-        for folder in ([], ["work"]):
-            assert "expired" in ann("bin", "restore", *folder, "--at", day_number(3), code=Exit.NOT_FOUND).stderr
+        assert "may have expired" in ann("bin", "restore", "--at", day_number(3), code=Exit.FAILED).stderr
+        for folder in ([], ["work"]):  # now nothing is left to restore
+            failed = ann("bin", "restore", *folder, "--at", day_number(3), code=Exit.NOT_FOUND)
+            assert "may have expired" in f"{failed.stderr} {failed.documents}"
+        refused = ann("bin", "restore", "notes", "--at", day_number(3), "--remove-added", "--yes", code=Exit.REFUSED)
+        assert "No file was removed" in refused.stderr
+        assert [file["key"] for file in ann("ls", "notes").documents] == ["notes/new", "notes/old"]
 
 
 def test_going_back_fails_beyond_the_short_period_of_a_target(ann):
@@ -399,3 +411,17 @@ def test_a_running_node_lists_the_first_computers_files_as_safe_on_the_disk(ann)
     with at_the_laptop(ann), pytest.raises(InterruptedError):
         asyncio.run(capsa.run_node(ann.home, faces=[look], listen=[], lan=False, map_port=False))
     assert {one.is_safe_on_targets for one in listed} == {True}
+
+
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_a_copy_over_s3_fails_if_its_data_fits_nowhere(ann, copy, little_room):
+    async def copy_object():
+        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
+            source = (await (await connection.contents()).look_up("docs/large")).current
+            view = await Program(connection, DESTROYER).view()
+            await view.copy(source, "b/mine", Labels(), retain_until=0, condition=None)
+
+    with at_the_laptop(ann), full(ann):
+        AccessKeys(ann.home).add(DESTROYER)
+        with pytest.raises(CapsaError, match="can delete it"):
+            asyncio.run(copy_object())
