@@ -71,7 +71,9 @@ def test_no_plugin_replaces_a_built_in_scheme(install):
     assert isinstance(table["tcp"], TcpTransport) and "unix" not in table
 
 
-@pytest.mark.parametrize("given", [[TcpTransport()], [MemoryNetwork], [MemoryNetwork()] * 2, {"memory": None}])
+@pytest.mark.parametrize(
+    "given", [[TcpTransport()], [MemoryNetwork], [MemoryNetwork()] * 2, {"memory": None}, MemoryNetwork()]
+)
 def test_unusable_transports_are_refused(given):
     with pytest.raises(UsageError):
         Peer(SECRET, transports=given)

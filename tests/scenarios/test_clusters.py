@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from capsa.api.catalog.conflicts import acknowledge_conflicts
 from capsa.api.copies.holders import find_holders
+from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.remove import remove
+from capsa.api.health.verdict import assess
 from capsa.api.results import Copies
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.health.files import Safety
+from capsa.node.copies.audit import Auditor
+from capsa.node.store.refill import Refiller
 from capsa.testing.swarm.servers.cast import Servers, ask_everything
+from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.world import simulate
 from tests.variants import few
 
@@ -50,6 +58,8 @@ def test_the_files_of_a_dead_node_count_like_all_others(in_cluster, is_lost, cop
         answers = await agreed(servers)
         assert [file.copies for file in (*answers.listed, *answers.described)] == [copies] * 8
         assert (answers.must_wait, answers.is_verified, answers.silent) == (is_lost, not is_lost, {"n1"})
+        assert (answers.browsed, answers.offline) == (answers.listed, set() if is_lost else {"n1"})
+        assert [(line.durable, line.wanted) for line in answers.short] == [(3, 4)] * is_lost
 
     in_cluster(story, nodes=4, copies=3, repairs_soon=is_lost)
 
@@ -132,3 +142,53 @@ def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_
         assert not (await agreed(servers)).conflicts
 
     in_cluster(story, nodes=2, copies=1)
+
+
+@pytest.mark.full
+def test_all_nodes_wait_for_the_copies_of_the_last_removal(in_cluster):
+    async def story(servers, circle):
+        await circle.put("n1", {"a": b"a"})
+        await circle.cut_power("n3")
+        await servers.command("n1", lambda home: remove(home, "a", version=None, recursive=False, expected=None))
+        assert (await agreed(servers)).must_wait
+        servers.start("n3")
+        assert not (await agreed(servers)).must_wait
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+def test_a_lost_writer_is_named_if_no_node_can_take_the_place_of_its_local_copy(in_cluster):
+    async def story(servers, circle):
+        await circle.cut_power("n3")
+        circle.change("n3", capacity=0)
+        servers.start("n3")
+        await servers.settle()
+        await circle.put("n1", {"a": b"a"})
+        await servers.catch_up()
+        await circle.cut_power("n1")
+        await servers.catch_up()
+        for home in ("n2", "n3"):
+            assert await servers.command(home, lambda home: wait_for_copies(home, [], 0, on_silent=named.append))
+            assert "Your computer n1 has been off" in (await servers.command(home, assess)).verdict.sentence
+
+    named = []
+    in_cluster(story, copies=1, repairs_soon=True)
+    assert named == [["n1"], ["n1"]]
+
+
+@pytest.mark.full
+def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_yet(in_cluster, monkeypatch):
+    async def story(servers, circle):
+        await circle.put("n1", {"a": b"a"})
+        await servers.catch_up()
+        monkeypatch.setattr(Auditor, "_is_due", lambda auditor, node: False)
+        monkeypatch.setattr(Refiller, "is_due", AsyncMock(return_value=False))
+        await circle.cut_power("n3")
+        servers.host("n3").disk = SimDisk(servers.host("n3").entropy)
+        servers.start("n3")
+        await servers.settle()
+        report = await servers.command("n2", lambda home: verify_copies(home, repair=True))
+        assert (list(report.lacking), report.left) == (["a"], 0)
+
+    in_cluster(story)

@@ -182,6 +182,27 @@ def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself
 
 
 @pytest.mark.full
+def test_a_cluster_of_one_owner_frees_retained_data_once_a_member_without_capacity_is_online() -> None:
+    async def main(world: World) -> None:
+        keepers = Keepers(world, ["ann", "ben"], copies=1)
+        circle, keepers.names = keepers.circle, ["ann", "server"]
+        circle.add(circle.another("server", of="ann", via="ann"))
+        circle.change("server", timing=circle.members["ann"].config.timing)
+        circle.change("ben", capacity=0)
+        circle.start(*keepers.names)
+        await circle.met(*keepers.names)
+        retained = keepers.new_blocks()
+        await keepers.release(await keepers.keep(retained, retain_until=int(START) + 10))
+        await asyncio.sleep(2 * GONE_AFTER)
+        assert await keepers.copies(retained) == 6
+        circle.start("ben")
+        await asyncio.sleep(2 * GONE_AFTER)
+        assert await keepers.copies(retained) == 0
+
+    simulate(main, 1)
+
+
+@pytest.mark.full
 def test_nothing_is_collected_while_many_others_are_gone_at_once() -> None:
     async def main(world: World) -> None:
         keepers = Keepers(world, ["ann", "ben", "cat", "dan", "eve"])

@@ -106,6 +106,11 @@ class Client:
         if loop is not None:
             loop.close()
 
+    @property
+    def unanswered(self) -> tuple[str, ...]:
+        """Return the names of your other computers that did not answer when the list of files was read last."""
+        return self._opened().client.unanswered
+
     def _opened(self) -> _Loop:
         with self._lock:
             if self._closed:

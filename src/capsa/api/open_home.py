@@ -97,6 +97,11 @@ class OpenHome:
         """Return the log of the owner's computers whose newest list of files could not be read."""
         return GapLog() if self._connection is None else self._connection.link.gaps
 
+    @property
+    def unanswered(self) -> tuple[str, ...]:
+        """Return the names of your other computers that did not answer when the list of files was read last."""
+        return tuple(computer.called for computer in self.gaps.silent)
+
     async def _unlocked(self) -> HomeConnection:
         if self._held is None:
             self._held = HeldKeys(self._open, self._open_keys)

@@ -393,7 +393,10 @@ class HeldWhole(Message, frozen=True, array_like=True):
 
 
 class RepairCopies(Message, frozen=True, array_like=True):
-    """Make missing copies now of blocks of the sender's owner whose home is gone. The reply is a `Pong`, afterwards."""
+    """Make missing copies now of blocks of the sender's owner whose home is gone, or is the receiver.
+
+    The reply is a `Pong`, afterwards.
+    """
 
     code = 50
 

@@ -108,6 +108,8 @@ class PeerHandlers(Component):
         self._limits = maintenance.limits
         self._allowance = maintenance.allowance
         self._former_members = maintenance.former_members
+        self._auditor = replication.auditor
+        self._replicator = replication.replicator
         self._orphans = replication.orphans
         self._unclaimed = UnclaimedPuts()
         self._reading_whole = asyncio.Lock()
@@ -329,6 +331,9 @@ class PeerHandlers(Component):
         return Pong(), ()
 
     async def _repair_copies(self, session: Session, message: RepairCopies, payload: memoryview) -> Answer:
+        if session.peer.owner == self._config.owner and self._config.serving:
+            await self._auditor.audit_all()
+            await self._replicator.repair_all()
         if session.peer.owner is not None:
             await self._orphans.hurry(session.peer.owner)
         return Pong(), ()

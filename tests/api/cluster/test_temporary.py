@@ -14,10 +14,12 @@ from urllib.parse import urlsplit
 import pytest
 
 import capsa
+from capsa.api.cluster.processes import NodeProcess
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.errors import RefusedError, UsageError
 from tests.faces.cli.demo.test_demo import processes_in
+from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.full
 
@@ -30,6 +32,20 @@ def test_every_key_works_on_every_node_at_once(nodes, copies):
             assert (stored.copies.durable, stored.copies.wanted) == (copies, copies)
             assert {other.read(stored.key) for other in cluster.clients} == {b"%d" % number}
             assert len(read_settings(cluster.home(number)).peers) == (number > 1)
+
+
+def test_a_read_names_the_nodes_that_do_not_answer():
+    with capsa.local_cluster(2) as cluster:
+        cluster.client(1).write("key", b"value")
+        reader = cluster.client(2)
+        assert (reader.read("key"), reader.unanswered) == (b"value", ())
+        writer = cluster.client(1).peers()[0]
+        cluster.stop(1)
+        assert (reader.read("key"), reader.unanswered) == (b"value", (writer.name,))
+        cluster.stop(2)
+        with NodeProcess.started(cluster.home(2), "--http", "127.0.0.1:0") as node:
+            answer = Site(cluster.home(2), str(node.http)).file("GET", "key")
+        assert (answer.body, answer.headers["capsa-unanswered"]) == (b"value", writer.node)
 
 
 def test_nodes_come_back_although_other_programs_took_their_ports():

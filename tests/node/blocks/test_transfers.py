@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.control import status as q
+from capsa.core.copies.grades import ShortLine
 from capsa.core.ids import NodeId
 from capsa.node.blocks.transfers import NODES_MAX, PeerTotals, TransferTotals
 from tests.node.network import Client, Network, live, noise, until, write
@@ -61,7 +62,7 @@ async def test_copies_that_a_node_has_already_are_promised_and_not_sent(tmp_path
 
 @pytest.mark.full
 async def test_what_is_unfinished_is_told_until_it_is_done(tmp_path: Path) -> None:
-    async def short(client: Client) -> tuple[q.ShortLine, ...]:
+    async def short(client: Client) -> tuple[ShortLine, ...]:
         return (await client.link.ask(q.Unfinished(), q.UnfinishedReply)).short
 
     async def complete(network: Network, client: Client) -> None:

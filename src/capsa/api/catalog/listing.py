@@ -79,7 +79,8 @@ async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, aft
             last = view.key
             views.append(view)
     versions = [one.versions[0] for one in views]
-    copies = with_conflicts(await ask_copies(connection.link, versions, home=connection.home.node, prove=False), views)
+    home, watched = connection.home.node, connection.facts.serving
+    copies = with_conflicts(await ask_copies(connection.link, versions, home=home, prove=False, watched=watched), views)
     return Listing(tuple(file_of(one.version, one) for one in copies), tuple(folders), last if view else None)
 
 

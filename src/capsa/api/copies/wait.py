@@ -14,12 +14,15 @@ from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.api.snapshots.count import count_needed
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import update_targets
-from capsa.client.copies.counts import VersionCopies, each_copies
+from capsa.client.batches import abatched
+from capsa.client.catalog.current import ask_heads
+from capsa.client.copies.counts import BATCH_MAX, VersionCopies, each_copies
 from capsa.client.copies.replication import ask_summary, locate_versions
 from capsa.client.copies.verification import find_copies
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.commands import CopiesReply, CountWatched
 from capsa.core.copies.grades import Grade, weigh
 from capsa.core.files.names import Spellings
 from capsa.errors import RefusedError, UnknownKindError
@@ -36,6 +39,7 @@ async def wait_for_copies(
     *,
     on_file: Callable[[VersionCopies], None] = lambda copies: None,
     on_wait: Callable[[int, int], None] | None = None,
+    on_silent: Callable[[Sequence[str]], None] | None = None,
     unless_full: bool = False,
     on_targets: Callable[[Sequence[str], bool], None] = lambda names, have_all: None,
     on_failure: Callable[[str], None] = lambda sentence: None,
@@ -43,7 +47,8 @@ async def wait_for_copies(
     """Wait until these files, or all of the owner's, have their copies; return how many lack some.
 
     `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
-    missing, with the most copies that are wanted and the number of nodes that are online. With `unless_full`, the wait
+    missing, with the most copies that are wanted and the number of nodes that are online. `on_silent` is called once
+    with the names of the owner's computers that do not answer while copies are missing. With `unless_full`, the wait
     also ends once holders are out of space and no copy is being sent. Raises `RefusedError` if the home was restored
     from a disk image, and no node runs in it.
 
@@ -87,6 +92,11 @@ async def wait_for_copies(
             wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None
+        if on_silent is not None:
+            await ask_heads(link)
+            if link.gaps.silent:
+                on_silent([computer.called for computer in link.gaps.silent])
+                on_silent = None
     return short
 
 
@@ -101,7 +111,20 @@ async def _count_short_elsewhere(connection: HomeConnection) -> int:
     if summary.watched_short and summary.is_count_due and connection.opened is not None:
         await count_needed(connection)  # they may be left over from a put that never ended
         summary = await ask_summary(connection.link)
-    return summary.watched_short if weigh(summary)[0] > Grade.ASLEEP else 0
+    if summary.watched_short and (weigh(summary)[0] > Grade.ASLEEP or await _does_catalog_lack_copies(connection)):
+        return sum(line.claims for line in summary.watched_short)
+    return 0
+
+
+async def _does_catalog_lack_copies(connection: HomeConnection) -> bool:
+    """Whether a page of another computer's catalog lacks copies. It records removals, even if it lists no file."""
+    if connection.opened is None:
+        return False
+    async for pages in abatched((await connection.contents()).pages(), BATCH_MAX):
+        reply = await connection.link.ask(CountWatched(tuple(page.claim for _, page in pages)), CopiesReply)
+        if any(durable < wanted for durable, wanted in zip(reply.durable, reply.wanted, strict=True)):
+            return True
+    return False
 
 
 async def _wait_for_targets(

@@ -11,8 +11,10 @@ from msgspec import Struct
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
-from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, ShortLine, StatusReply
+from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, StatusReply
+from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
+from capsa.core.health.totals import total_short
 from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.meters import Meter
@@ -123,7 +125,7 @@ class Sampler:
             node=connection.home.node,
             peers=tuple(peers),
             status=assessment.facts.status,
-            short=unfinished.short,
+            short=total_short(unfinished.short, assessment.facts.summary),
             refilling=unfinished.refilling,
             traffic=traffic,
             disk_free=disk.free,

@@ -43,6 +43,7 @@ from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check
 from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.targets import check_targets
+from capsa.core.health.totals import total_status
 from capsa.core.health.verdict import HealthFacts, Verdict, judge
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownKindError
@@ -171,7 +172,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     left = targets_left_behind(home.root, targets)
     findings += [Finding("target", Level.WARNING, one.sentence, one.advice) for one in left]
     facts = FileFacts(
-        status,
+        total_status(status, summary),
         summary,
         home.owner,
         silent,

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from capsa.core.bucket.budget import Budget, Usage
+from capsa.core.copies.grades import SHORT_LINES_MAX, ShortLine
 from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
@@ -257,14 +258,6 @@ class Unfinished(Message, frozen=True, array_like=True):
     code = 162
 
 
-class ShortLine(msgspec.Struct, frozen=True, array_like=True):
-    """How many claims have this many durable copies of this many wanted ones, the home's included."""
-
-    durable: Count
-    wanted: Count
-    claims: Count
-
-
 class UnfinishedReply(Message, frozen=True, array_like=True):
     """`short`: claims by their copies, those that lack most first. `refilling`: lost data is being fetched.
 
@@ -276,7 +269,7 @@ class UnfinishedReply(Message, frozen=True, array_like=True):
     """
 
     code = 163
-    short: Annotated[tuple[ShortLine, ...], Meta(max_length=64)]
+    short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)]
     refilling: bool
     inheriting: bool = False
     unasked: Away = ()

@@ -16,9 +16,10 @@ from msgspec.structs import replace
 from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, count_copies
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
-from capsa.core.members.named_nodes import NamedNodes
+from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Id, Ids, Message, Root, Text
 
+SHORT_LINES_MAX: Final = 64
 TARGETS_MAX: Final = 32
 TargetIds = Annotated[tuple[Text, ...], Meta(max_length=TARGETS_MAX)]
 
@@ -275,6 +276,14 @@ class SummarizeGrades(Message, frozen=True, array_like=True):
     at_once: bool = False
 
 
+class ShortLine(Struct, frozen=True, array_like=True):
+    """How many claims have this many durable copies of this many wanted ones, the home's included."""
+
+    durable: Count
+    wanted: Count
+    claims: Count
+
+
 class GradeSummary(Message, frozen=True, array_like=True):
     """`worst` is the worst grade of any claim, and some may be `asleep` besides.
 
@@ -305,10 +314,12 @@ class GradeSummary(Message, frozen=True, array_like=True):
     """The heads of the lost catalogs that the owner has acknowledged on this computer."""
     coverage: TargetCoverage | None = None
     """None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
-    watched_short: Count = 0
-    """How many claims of the owner's other computers lack copies; 0 if the summary was asked for `at_once`."""
+    watched_short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)] = ()
+    """The claims of the owner's other computers that lack copies; none if the summary was asked for `at_once`."""
     awaits_writer: bool = False
     """Whether missing copies wait for the offline computer that stored the data."""
+    watched_away: Away = ()
+    """The nodes that do not answer, and whose copies of the other computers' blocks still count."""
 
     @property
     def targets(self) -> TargetCoverage:

@@ -73,7 +73,7 @@ class WatchedPart(Struct):
         """Return the blocks that count on each node.
 
         While the home answers and has a block, only the copies count that it counts itself, and no cached ones. A
-        silent home that nobody has asked is assumed to have the blocks that it has sent out.
+        silent home that was never asked is assumed to have the blocks that it has sent out.
         """
         if statuses.get(self.home) is HolderStatus.PRESENT:
             at_home = self.held.get(self.home, 0)

@@ -1,6 +1,7 @@
 """Health: the one `verdict`, on an owner's `files` and the `diagnosis` of the node; `alarms`; the `event_log`.
 
 `files` decides how safe the files are, `targets` what each target has of them, and `sentences` words the result.
+`totals` adds up the figures of the owner's computers.
 
 May use, of the packages beside it: `catalog`, `control`, `copies`, `files`, `peers`, `snapshots`, `text`.
 """

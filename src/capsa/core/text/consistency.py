@@ -27,8 +27,20 @@ def advise_on_conflict(key: str) -> str:
 
 def describe_silent(names: Sequence[str]) -> str:
     """Say that these computers of the owner may have changes that an answer does not show."""
+    return f"This result may be outdated: there is no answer from {_name_computers(names)}."
+
+
+def describe_awaited(names: Sequence[str]) -> str:
+    """Say that missing copies may wait for these computers of the owner."""
+    return (
+        f"There is no answer from {_name_computers(names)}, which the missing copies may need. "
+        "If a computer is lost, revoke it with 'capsa revoke'."
+    )
+
+
+def _name_computers(names: Sequence[str]) -> str:
     named = sorted(names)
     if len(named) > _NAMED_MAX:
         named[_NAMED_MAX - 1 :] = [f"{len(named) - _NAMED_MAX + 1} others"]
     computers = "computer" if len(names) == 1 else "computers"
-    return f"This result may be outdated: there is no answer from your {computers} {join(named)}."
+    return f"your {computers} {join(named)}"

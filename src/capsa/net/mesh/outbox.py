@@ -39,7 +39,7 @@ class Outbox:
                 return await self._deliver(member, Deliver(next(self._numbers), purpose, stream), payload)
         except TimeoutError:
             what = "answer the request" if purpose is Purpose.REQUEST else "take the message"
-            raise DeadlineError(f"{member.peer.name} did not {what} within {timeout:g} seconds.") from None
+            raise DeadlineError(f"{member.peer.name} did not {what} within {timeout:g} s.") from None
         except LostConnectionError:
             raise LostConnectionError(
                 f"The connection to {member.peer.name} was lost.", "The message may or may not have arrived."

@@ -71,7 +71,7 @@ class Peer:
     ) -> None:
         """Check the arguments, or raise `UsageError`.
 
-        - `secret`: at least 16 random bytes or characters. Everybody who has it can join.
+        - `secret`: at least 16 random bytes or characters. Every program that has it can join.
         - `listen`: the addresses at which this peer accepts connections. Port 0 means any free port.
         - `bootstrap`: the addresses of some other peers. The rest are found by gossip.
         - `advertise`: the addresses at which others reach this peer, if they differ from those in `listen`.
@@ -169,7 +169,7 @@ class Peer:
                     self._check_running()
                     await membership.changed.wait()
         except TimeoutError:
-            found = f"Found {len(membership.members)} of {count} peers within {timeout:g} seconds."
+            found = f"Found {len(membership.members)} of {count} peers within {timeout:g} s."
             raise DeadlineError(f"{found} {membership.bootstrap_failure}".rstrip()) from None
         return self.peers
 

@@ -77,6 +77,8 @@ class TransportTable(Mapping[str, Transport]):
     def __init__(self, tls: TlsFiles | None = None, secret: bytes = b"", given: Iterable[Transport] = ()) -> None:
         """Transports with TLS use these files; those with keys of their own use this secret, or a new one."""
         self._ready = {scheme: entry.make(tls or TlsFiles(), secret) for scheme, entry in SCHEMES.items()}
+        if not isinstance(given, Iterable):
+            raise UsageError("The transports must be given as a list.", "Write transports=[transport].")
         for transport in given:
             self._add(transport)
 
@@ -120,11 +122,6 @@ def parse_url(url: str, schemes: Collection[str] | None = None) -> Url:
             f"Write it as tcp://host:port, or with one of {others}. Other schemes need a plug-in.",
         )
     return parse_plugin_address(url)
-
-
-def make_transports(tls: TlsFiles, secret: bytes = b"", given: Iterable[Transport] = ()) -> Mapping[str, Transport]:
-    """Return a `TransportTable`. Raises `UsageError` if one of the `given` transports cannot be used."""
-    return TransportTable(tls, secret, given)
 
 
 def find_unusable(urls: Iterable[str]) -> list[UsageError]:

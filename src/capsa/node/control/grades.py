@@ -16,13 +16,14 @@ from capsa.core.copies.grades import Grade, Marks, Replication, grade_own, rest_
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.locations import grade_with_targets, lacked_by_all
 from capsa.core.copies.redundancy import CopyStatus
-from capsa.core.ids import ClaimId
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
 from capsa.errors import DiskError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import CatalogHandlers
-from capsa.node.copies.census import WatchedCopies
+from capsa.node.copies.census import Fault, WatchedCopies
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_nodes
@@ -55,6 +56,7 @@ class GradeHandlers(Component):
         self._links = peers.links
         self._refiller = maintenance.refiller
         self._census = replication.census
+        self._placement = replication.placement
         self._auditor = replication.auditor
         self._damage = replication.damage
         self._search = replication.inheritance_search
@@ -84,8 +86,10 @@ class GradeHandlers(Component):
         # A computer that answers has all parts that its head needs.
         await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
         summary = await self._find_summary()
-        short = await self._census.count_short() if recent else 0
-        return replace(summary, searching=summary.searching or not recent, watched_short=short), ()
+        short = await self._census.count_short() if recent else ()
+        blocks = self._census.count_offline()
+        away = tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in self._liveness.away(blocks)[:LIST_MAX])
+        return replace(summary, searching=summary.searching or not recent, watched_short=short, watched_away=away), ()
 
     async def _count_watched(self, session: Session, message: CountWatched, payload: memoryview) -> Answer:
         is_recent = await self._census.catch_up(doubtful=False)
@@ -158,7 +162,17 @@ class GradeHandlers(Component):
             unanswered=name_nodes(self._members, {*self._search.unasked, *self._census.unanswered()}),
             acknowledged=kept.acknowledged,
             coverage=coverage,
-            awaits_writer=any(statuses.get(fault.home) is HolderStatus.OFFLINE for fault in lacking),
+            awaits_writer=bool(lacking) and await self._awaits_writer(lacking),
+        )
+
+    async def _awaits_writer(self, lacking: Sequence[Fault]) -> bool:
+        """Whether a writer of these claims is offline, or is lost and no node can take the place of its local copy."""
+        statuses, (free, is_full) = self._liveness.holders(), await self._storage.room()
+        places = len(self._placement.takers()) + (free > 0 and not is_full)
+        return any(
+            statuses.get(fault.home) is HolderStatus.OFFLINE
+            or (statuses.get(fault.home) is HolderStatus.LOST and fault.copies >= places)
+            for fault in lacking
         )
 
     async def _find_coverage(self, wants_copies: bool) -> tuple[g.TargetCoverage, bool]:

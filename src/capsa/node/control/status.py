@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import astuple, replace
 
 from capsa.core.control import status as q
+from capsa.core.copies.grades import ShortLine
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import FEATURES
@@ -178,7 +179,7 @@ class StatusHandlers(Component):
         catching_up = await self._maintenance.refiller.is_catching_up()
         lines = await self._on_disk(self._state.copies.under_replicated_summary, self._storage.own_rule)
         refilling = await self._on_disk(self._state.value, REFILLING)
-        short, search = tuple(q.ShortLine(*line) for line in lines), self._replication.inheritance_search
+        short, search = tuple(ShortLine(*line) for line in lines), self._replication.inheritance_search
         unasked = tuple(self._peers.liveness.away(search.unasked)[:LIST_MAX])
         return q.UnfinishedReply(short, bool(refilling), search.under_way, unasked, catching_up), ()
 

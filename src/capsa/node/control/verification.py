@@ -86,7 +86,7 @@ class Verifier(Component):
         self._orphans = replication.orphans
         self._census = replication.census
         self._orphaned = False
-        """Whether copies are missing that only holders can make, and `repair` asked for them."""
+        """Whether copies are missing that only other nodes can make, and `repair` asked for them."""
         self.handlers: Handlers = {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
 
     @property
@@ -100,7 +100,7 @@ class Verifier(Component):
         return RepairsReply(self._replicator.hurrying, len(self._placement.takers())), ()
 
     async def _repair_orphans(self) -> None:
-        """Have the holders of what another device stored make its missing copies, if that device is gone."""
+        """Have the missing copies of what another device stored made: by that device, or else by the holders."""
         with suppress(TimeoutError):
             async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
                 group.create_task(self._orphans.hurry(self._config.owner))

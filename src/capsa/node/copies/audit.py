@@ -86,6 +86,8 @@ class Auditor(Component):
         self._recounted = asyncio.Event()
         self._met: set[NodeId] = set()
         """The nodes that opened a session since they were asked last."""
+        self._first_heard: set[NodeId] = set()
+        """The nodes whose first answer this node has tried to record."""
         self._asked_at: dict[NodeId, float] = {}
         self._audited: set[NodeId] = set()
         """The nodes that are being asked: a loss that two audits find at the same time would count twice."""
@@ -182,11 +184,24 @@ class Auditor(Component):
         self._recounted.set()
         for node in self._peers.links.within_reach():
             if self._is_due(node):
-                self._met.discard(node)
-                self._asked_at[node] = self._now()
-                self._audited.add(node)
-                group.create_task(self._confirm(node))
+                self._start_audit(node, group)
         await self.follow_rule()
+        if heard := self._liveness.newly_heard() - self._first_heard:  # else a crash would make them nodes never seen
+            self._first_heard |= heard
+            await self._keep(every_s=_SEEN_SECONDS)
+
+    async def audit_all(self) -> None:
+        """Audit the nodes that answer, whether or not that is due: another computer of the owner has missed copies."""
+        async with asyncio.TaskGroup() as group:
+            for node in self._peers.links.within_reach():
+                if node not in self._audited:
+                    self._start_audit(node, group)
+
+    def _start_audit(self, node: NodeId, group: asyncio.TaskGroup) -> None:
+        self._met.discard(node)
+        self._asked_at[node] = self._now()
+        self._audited.add(node)
+        group.create_task(self._confirm(node))
 
     async def catch_up(self) -> bool:
         """Wait a moment if copies still count on a node that is lost or revoked; return whether none do.

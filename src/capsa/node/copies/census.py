@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence, Set
 from contextlib import asynccontextmanager
 from itertools import product
@@ -23,7 +24,15 @@ from msgspec.structs import replace
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.grades import Grade, Replication, count_other, grade_other, rest_after
+from capsa.core.copies.grades import (
+    SHORT_LINES_MAX,
+    Grade,
+    Replication,
+    ShortLine,
+    count_other,
+    grade_other,
+    rest_after,
+)
 from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, bits_of, count_copies
 from capsa.core.copies.inventories import unpack_sums
 from capsa.core.copies.locations import ClaimSpan
@@ -51,7 +60,11 @@ _PASSED_MAX: Final = 1 << 18
 _RANGES: Final = """
 CREATE TABLE ranges(claim BLOB, part BLOB, first INTEGER, blocks INTEGER, copies INTEGER, PRIMARY KEY(claim, part))
     WITHOUT ROWID;
-CREATE TABLE short(part BLOB, claim BLOB, PRIMARY KEY(part, claim)) WITHOUT ROWID
+CREATE TABLE short(part BLOB, claim BLOB, durable INTEGER, wanted INTEGER, PRIMARY KEY(part, claim)) WITHOUT ROWID
+"""
+_SHORT: Final = """
+SELECT durable, wanted, count(*) FROM (SELECT min(durable) AS durable, wanted FROM short GROUP BY claim)
+    GROUP BY durable, wanted ORDER BY wanted - durable DESC, durable LIMIT ?
 """
 _ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON claim = asked.value"
 
@@ -190,7 +203,7 @@ class Census(Component):
                     faults.append(Fault(digest, grade, together.copies, " ".join(holders), part.home))
         return faults
 
-    async def count_short(self) -> int:
+    async def count_short(self) -> tuple[ShortLine, ...]:
         """Return how many claims of the owner's other computers lack copies. Only changed parts are counted again."""
         async with self._counting:
             computers, faulty = self._peers.members.other_computers(), dict[bytes, list[Fault]]()
@@ -199,32 +212,42 @@ class Census(Component):
                     faulty.setdefault(fault.part, []).append(fault)
             for digest in sorted(faulty.keys() | self._short.keys()):
                 if faulty.get(digest) != self._short.get(digest):
-                    await self._on_disk(
-                        self._index_short, digest, await self._short_in(digest) if digest in faulty else []
-                    )
+                    short = await self._short_in(digest) if digest in faulty else {}
+                    await self._on_disk(self._index_short, digest, short)
             self._short = faulty
             if not faulty or self._ranges is None:
-                return 0
-            return int(str((await self._on_disk(self._ranges.rows, "SELECT count(DISTINCT claim) FROM short"))[0][0]))
+                return ()
+            rows = await self._on_disk(self._ranges.rows, _SHORT, SHORT_LINES_MAX)
+            return tuple(ShortLine(*(int(str(number)) for number in row)) for row in rows)
 
-    async def _short_in(self, digest: bytes) -> list[bytes]:
+    async def _short_in(self, digest: bytes) -> dict[bytes, CopyStatus]:
         part = await self._storage.readable_part(digest)
         counted = await self.count([item.claim for item in part.items] if part else [], only_part=digest)
-        return [claim for claim, copies in counted.items() if copies.status.under_replicated]
+        return {claim: copies.status for claim, copies in counted.items() if copies.status.under_replicated}
 
-    def _index_short(self, digest: bytes, claims: Sequence[bytes]) -> None:
+    def _index_short(self, digest: bytes, claims: Mapping[bytes, CopyStatus]) -> None:
         ranges = self._ranges
         assert ranges is not None
 
         def rewrite() -> None:
             ranges.rows("DELETE FROM short WHERE part=?", digest)
-            ranges.each("INSERT INTO short VALUES(?,?)", [(digest, claim) for claim in claims])
+            rows = [(digest, claim, copies.durable, copies.wanted) for claim, copies in claims.items()]
+            ranges.each("INSERT INTO short VALUES(?,?,?,?)", rows)
 
         ranges.write(rewrite)
 
     def keepers(self) -> set[NodeId]:
         """Return the nodes that have some of the blocks."""
         return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.claimed}
+
+    def count_offline(self) -> Counter[NodeId]:
+        """Return the nodes that do not answer and whose copies still count, each with the number of its blocks."""
+        statuses, blocks = self._peers.liveness.holders(), Counter[NodeId]()
+        for part in self._parts.values() if self._absent() else ():
+            for node, bits in part.holders(statuses).items():
+                if statuses.get(node) in SILENT and (held := bits & sum(part.claimed.values())):
+                    blocks[node] += held.bit_count()
+        return blocks
 
     async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Replication, int]]:
         """Return how those of these claims that are watched are replicated, and the number of their known blocks."""

@@ -6,6 +6,7 @@ and has sent what a holder lacks; `run` returns to the parts that `state.db` lis
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
@@ -76,6 +77,7 @@ class Replicator(Component):
         """By part: the nodes that gave up blocks of it. If they were sent these again, they would do so once more."""
         self._deliveries: dict[bytes, Delivery] = {}
         """By part: the receipts that are being collected, and not recorded yet."""
+        self._has_attended = asyncio.Event()
         self._hurried: dict[bytes, int] = {}
         """By part: how often `hurry` was called for it, until it was attended to since."""
         self._revisited = set[bytes]()
@@ -130,6 +132,13 @@ class Replicator(Component):
             self._hurried[digest] = self._hurried.get(digest, 0) + 1
         self._revisited.update(parts)
         self.check(parts)
+
+    async def repair_all(self) -> None:
+        """Hurry all parts that lack copies, and wait until as many copies are made as can be."""
+        self.hurry(await self._on_disk(self._copies.under_replicated_parts))
+        while self._hurried:
+            self._has_attended.clear()
+            await self._has_attended.wait()
 
     @property
     def hurrying(self) -> bool:
@@ -358,6 +367,7 @@ class Replicator(Component):
         """Forget that a part was hurried, unless `hurry` was called for it again meanwhile."""
         if self._hurried.get(digest) == times:
             del self._hurried[digest]
+            self._has_attended.set()
 
     def _has_to_wait(self, digest: bytes) -> bool:
         """Whether an automatic pause holds a part back. It does not if the owner has asked for its repair."""

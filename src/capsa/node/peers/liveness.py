@@ -49,6 +49,11 @@ class Liveness(Component):
             await self._on_disk(self._state.keep_presence, changed)
             self._kept |= changed
 
+    def newly_heard(self) -> set[NodeId]:
+        """Return the nodes that have answered, although no such time is stored for them."""
+        views = self._members.table.view(loop_time())
+        return {view.node for view in views if view.seen_age_s is not None and not self._kept.get(view.node, _NEVER).at}
+
     def holders(self) -> dict[NodeId, HolderStatus]:
         """Return how the copies on each other node count. Until it is asked, a node is as before a restart."""
         absences, roster = self._members.table.absences(), self._members.roster

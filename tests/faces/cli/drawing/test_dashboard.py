@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsa.api.health.figures import Sample, Traffic
-from capsa.core.control.status import PeerLine, ShortLine, StatusReply
+from capsa.core.control.status import PeerLine, StatusReply
+from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
 from capsa.core.health.verdict import Verdict
 from capsa.core.ids import NodeId

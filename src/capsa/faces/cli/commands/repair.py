@@ -46,8 +46,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         why = f"{others} blocks now, and {report.wanted - 1} are needed. Invite members, or have them free some space"
         if report.takers >= report.wanted - 1:
             why = (
-                "a node did not take them ('capsa status' names those without space for you), or another device stored "
-                "them and makes them itself. Try again later, or fetch offloaded files back with 'capsa offload --undo'"
+                "a node did not take them ('capsa status' names those without space for you), or the computer that "
+                "stored them is offline. Try again later, or fetch offloaded files back with 'capsa offload --undo'"
             )
         screen.note(f"{count_of(left, 'block still lacks', 'blocks still lack')} copies: {why}.")
     if report.renewed:

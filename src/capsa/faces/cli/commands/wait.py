@@ -9,6 +9,7 @@ from typing import Final
 from capsa.api.copies.wait import list_short, wait_for_copies
 from capsa.api.results import VersionCopies, copies_of
 from capsa.core.files.names import spellings
+from capsa.core.text.consistency import describe_awaited
 from capsa.core.text.quantities import count_of, join, parse_duration
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
@@ -51,6 +52,9 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             there = count_of(online - 1, "other computer is", "other computers are")
             screen.note(f"{there} online. The missing copies are made when more computers are online.")
 
+    def show_silent(names: Sequence[str]) -> None:
+        screen.note(safe_line(describe_awaited(names)))
+
     targets: list[str] = []
 
     def show_targets(names: Sequence[str], have_all: bool) -> None:
@@ -66,7 +70,14 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
     async with at_home(options, keys=True, members=True) as context:
         short = await wait_for_copies(
-            context, keys, timeout, on_file=show, on_wait=announce, on_targets=show_targets, on_failure=show_failure
+            context,
+            keys,
+            timeout,
+            on_file=show,
+            on_wait=announce,
+            on_silent=show_silent,
+            on_targets=show_targets,
+            on_failure=show_failure,
         )
         if short and not keys and not targets:
             versions = 0

@@ -11,16 +11,19 @@ from typing import Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.catalog.listing import list_files
+from capsa.api.catalog.listing import LIMIT_MAX, browse, list_files
 from capsa.api.copies.holders import describe
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.health.status import status_of
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_unfinished
 from capsa.api.results import File, file_of
 from capsa.client.copies.replication import ask_summary
+from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
+from capsa.core.health.totals import total_short
 from capsa.errors import CapsaError
 from capsa.runtime import concurrently
 from capsa.testing.world.homes import connect, lay_out_home
@@ -31,8 +34,9 @@ from capsa.testing.world.world import World
 
 T = TypeVar("T")
 
+TICK_SECONDS: Final = 4.0
 _QUICK: Final = replace(
-    TIMING, tick=4.0, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
+    TIMING, tick=TICK_SECONDS, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
 _SETTLING_SECONDS: Final = 25.0
@@ -45,10 +49,16 @@ class Answers(Struct, frozen=True):
     listed: tuple[File, ...]
     described: tuple[File, ...]
     """The same files, each asked for by its key."""
+    browsed: tuple[File, ...]
+    """The same files, as the web UI lists them."""
     safety: Safety
     grades: tuple[int, ...]
     """How many files have each grade."""
     underreplicated: int
+    short: tuple[ShortLine, ...]
+    """The missing copies, as `top` shows them."""
+    offline: frozenset[str]
+    """The nodes that `status` lists as offline holders."""
     conflicts: int
     lacking: tuple[str, ...]
     """The files that `verify` names."""
@@ -58,7 +68,7 @@ class Answers(Struct, frozen=True):
 
 
 async def ask_everything(connection: HomeConnection) -> Answers:
-    """Do what `status`, `ls`, `info`, `verify` and `wait` do."""
+    """Do what `status`, `top`, `ls`, `info`, `verify` and `wait` do."""
     assessment = await assess(connection, None)
     summary = assessment.facts.summary
     listed = tuple([file_of(one.version, one) async for one in list_files(connection, ("",))])
@@ -66,14 +76,16 @@ async def ask_everything(connection: HomeConnection) -> Answers:
     return Answers(
         listed,
         described=tuple([await describe(connection, file.key) for file in listed]),
+        browsed=(await browse(connection, "", delimiter="", after="", limit=LIMIT_MAX)).files,
         safety=assessment.verdict.safety,
         grades=summary.count.files if summary.count else (),
         underreplicated=status_of(assessment, connection.home, connection.clock.now()).underreplicated,
+        short=total_short((await ask_unfinished(connection.link)).short, summary),
+        offline=frozenset(line.name for line in assessment.facts.status.away),
         conflicts=summary.conflicts,
         lacking=tuple(verified.lacking),
         is_verified=not verified.missing,
-        # Only its writer waits for a catalog that lists no file.
-        must_wait=bool(listed) and await wait_for_copies(connection, [], 0) > 0,
+        must_wait=await wait_for_copies(connection, [], 0) > 0,
         silent=frozenset(one.called for one in connection.link.gaps.silent),
     )
 

@@ -8,7 +8,6 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
-from unittest import mock
 
 from msgspec.structs import asdict
 
@@ -20,7 +19,7 @@ from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.health.files import Safety
 from capsa.errors import IncompleteError, NotFoundError
 from capsa.testing.swarm.accounts import Account, account_for
-from capsa.testing.swarm.servers.cast import Answers, Servers, ask_everything
+from capsa.testing.swarm.servers.cast import TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.plans import Act, Does, ServersPlan
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.violations import Invariant, violated
@@ -28,7 +27,6 @@ from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
 from capsa.testing.world.world import World
 
-_KEEP_SECONDS: Final = 15.0
 _SIZES: Final = (100, 100, 3_000)
 _CLOCK_ERROR_SECONDS: Final = 120.0
 
@@ -47,7 +45,7 @@ class ServersLife:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
         servers = self._servers
         await servers.gather()
-        await asyncio.sleep(_KEEP_SECONDS + 1)  # until each node has recorded when it saw the others
+        await asyncio.sleep(2 * TICK_SECONDS)  # until each node has recorded when it saw the others
         for act in self._plan.acts:
             servers.world.trace.note("act", act.home, act.does)
             with suppress(IncompleteError, NotFoundError):  # the key is not there, or a catalog is out of reach
@@ -134,7 +132,7 @@ def _differences(one: Answers, other: Answers) -> str:
 
 def live_servers(plan: ServersPlan) -> Account:
     """Live a plan of servers from its beginning to its end."""
-    with scratch_folder() as scratch, mock.patch("capsa.node.copies.audit._KEEP_SECONDS", _KEEP_SECONDS):
+    with scratch_folder() as scratch:
 
         async def main(world: World, reached: Reached, done: Counter[str]) -> None:
             await ServersLife(world, plan, scratch, done).live()
