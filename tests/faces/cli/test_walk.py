@@ -486,6 +486,7 @@ def walk_the_targets(walk, opened):
         assert [line["update"]["state"] for line in checked] == ["current", "current"]
         synced = walk("dora", "target", "sync", "--drop-removed", *opened)
         assert [line["update"]["state"] for line in synced] == ["current", "current"]
+        has(walk("dora", "bin", "empty", "--target", "USB", "--yes", *opened)[-1], "bytes")
         walk("dora", "target", "remove", "USB", "--force")
         assert len(walk("dora", "target", "list")) == 1
         walk("new-dora", "recover", "--from", *bucket, "--phrase-file", phrase, "--no-passphrase")
@@ -512,7 +513,7 @@ def test_a_network_that_the_demo_keeps_is_there_to_be_used(tmp_path: Path) -> No
     try:
         done = subprocess.run(words, capture_output=True, env={**os.environ, "TMPDIR": str(tmp_path)}, check=True)
         homes = json.loads(done.stdout.splitlines()[-1])["homes"]
-        assert len(homes) == 3
+        assert len(homes) == 5
         for home in homes.values():
             assert run(Path(home), "status").last["running"] is True
     finally:

@@ -423,5 +423,5 @@ def test_a_copy_over_s3_fails_if_its_data_fits_nowhere(ann, copy, little_room):
 
     with at_the_laptop(ann), full(ann):
         AccessKeys(ann.home).add(DESTROYER)
-        with pytest.raises(CapsaError, match="can delete it"):
+        with pytest.raises(CapsaError, match="b/mine was not stored"):
             asyncio.run(copy_object())
