@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Generator, Iterator
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
@@ -25,6 +26,9 @@ _BEYOND_MAKE_TEST = ("gate", "steady", "full", "big", "long")
 # These tests are not collected on the other kind of system, rather than skipped, because a skipped test fails CI.
 collect_ignore = ["platform/posix" if sys.platform == "win32" else "windows"]
 collect_ignore += ["wine"]  # only `make test-windows` runs these, by naming the folder
+
+# A failed assertion in a helper module shows its values, as one in a test does.
+pytest.register_assert_rewrite(*(f"tests.{path.name}" for path in Path(__file__).parent.iterdir() if path.is_dir()))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

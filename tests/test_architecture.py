@@ -348,3 +348,12 @@ def test_what_is_pure_and_abstract_passes() -> None:
     source = "from datetime import UTC, datetime\nfrom capsa.stores.disk import Disk\ndatetime.fromtimestamp(0, UTC)"
     assert not _choices(ast.parse(source))
     assert not _impurities(ast.parse(source.replace("stores.disk", "runtime").replace("Disk", "Clock")))
+
+
+def test_no_test_module_is_imported_by_another_module() -> None:
+    """Shared code belongs in a fixture or a helper module."""
+    imports = re.compile(r"^ *(?:from|import) tests\b.*?\b(test_\w+)", re.MULTILINE)
+    paths = sorted(Path(__file__).parent.rglob("*.py"))
+    assert not [
+        (path, name) for path in paths for name in imports.findall(path.read_text("utf-8")) if name != path.stem
+    ]

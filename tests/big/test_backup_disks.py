@@ -7,31 +7,19 @@ import stat
 import subprocess
 import sys
 import tempfile
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from capsa.node.store.collector import FIRST_SECONDS
 from tests.big.conftest import SMALL_DISK_SIZE
+from tests.big.disks import MB, USER, compare, free, mounted
 from tests.faces.cli import networks
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.moving import COMPUTERS, moving
 
 pytestmark = [pytest.mark.big, pytest.mark.parametrize("computer", COMPUTERS)]
-MB = 1_000_000
-USER = 54321
 SMALL = ("-t", "tmpfs", "-o", f"size={SMALL_DISK_SIZE}", "tmpfs")
-
-
-@contextmanager
-def mounted(place, *how):
-    place.mkdir()
-    subprocess.run(["mount", *how, place], check=True)
-    try:
-        yield place
-    finally:
-        subprocess.run(["umount", "--lazy", place], check=True)
 
 
 @pytest.fixture
@@ -44,19 +32,10 @@ def exfat(tmp_path):
         yield place
 
 
-def free(disk):
-    found = os.statvfs(disk)
-    return found.f_bavail * found.f_frsize
-
-
 def fill(folder, *sizes):
     folder.mkdir()
     for number, size in enumerate(sizes):
         (folder / str(number)).write_bytes(os.urandom(size))
-
-
-def compare(one, other):
-    subprocess.run(["diff", "-r", one, other], check=True)
 
 
 def test_a_disk_without_attributes_links_or_case_gets_no_file_with_the_bytes_of_another(room, exfat, computer):

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from capsa.core.peers.reputation import BROKEN_MAX
+from tests.big.large_files import check_pieces, write_pieces
 from tests.big.members import Members, members
-from tests.big.test_large_file import check_pieces, write_pieces
 
 pytestmark = pytest.mark.big
 SIZE = 20 * 1024**2

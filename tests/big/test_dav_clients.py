@@ -12,7 +12,7 @@ import pytest
 from capsa.faces.cli.demo.processes import run_well
 from tests.big.conftest import SMALL_DISK_SIZE
 from tests.faces.dav.conftest import ALL, MIB, Drive, up
-from tests.faces.s3.test_troubles import meet
+from tests.faces.s3.meeting import meet
 from tests.node.network import noise
 
 pytestmark = [pytest.mark.big, pytest.mark.usefixtures("shared_loopback")]

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.big.large_files import check_pieces, write_pieces
 from tests.big.members import members, sent
-from tests.big.test_large_file import check_pieces, write_pieces
 
 GIB = 1024**3
 NAMES = ("ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal")

@@ -9,13 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from blake3 import blake3
 
 from capsa.faces.cli.demo.processes import command
+from tests.big.large_files import check_pieces, write_pieces
 from tests.big.network import HOLDERS, HOME, Network, running
 
 GIB = 1024**3
-PIECE = 1024 * 1024
 FREE_WANTED = 40 * 10**9
 RESIDENT_MAX = 200 * 10**6
 GROWTH_MAX = 32 * 10**6
@@ -82,23 +81,3 @@ def peak_of(pid: int) -> int:
         if line.startswith("VmHWM:"):
             return int(line.split()[1]) * 1024
     return 0
-
-
-def write_pieces(path: Path, seed: str, size: int) -> None:
-    """Bytes that no two places share, and that can be told again without keeping them."""
-    with path.open("wb") as file:
-        for number in range(size // PIECE):
-            file.write(piece(seed, number))
-        file.write(piece(seed, size // PIECE)[: size % PIECE])
-
-
-def check_pieces(path: Path, seed: str, size: int) -> None:
-    assert path.stat().st_size == size
-    with path.open("rb") as file:
-        for number in range(size // PIECE + 1):
-            read = file.read(PIECE)
-            assert read == piece(seed, number)[: len(read)], f"piece {number} is wrong"
-
-
-def piece(seed: str, number: int) -> bytes:
-    return blake3(f"{seed} {number}".encode()).digest(length=PIECE)

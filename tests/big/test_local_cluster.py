@@ -11,9 +11,9 @@ import pytest
 from capsa.faces.cli.demo.sample_file import make_film
 from tests.walks import machines
 from tests.walks.households import YES
+from tests.walks.local_cluster import try_the_readme
 from tests.walks.machines import Machine
 from tests.walks.pages import ROOT
-from tests.walks.test_cluster import try_the_readme
 
 pytestmark = pytest.mark.big
 

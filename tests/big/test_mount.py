@@ -9,13 +9,14 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 
 import pytest
 
 from capsa.faces.cli.demo.processes import NodeProcess, command, run, run_well
-from tests.faces.s3.test_troubles import meet
+from tests.big.mounts import mounted, shell
+from tests.faces.s3.meeting import meet
 from tests.node.network import noise
 from tests.releases.capsas import until
 
@@ -31,30 +32,6 @@ setfattr -n user.note -v 'a b' large; setfattr -n user.folder -v 1 d
 setfacl -m u:nobody:r d/a; setfacl -d -m g:nogroup:rx empty
 chown nobody:nogroup large; chmod 4750 large; chmod 1710 d/d; touch -d '1960-01-02 03:04:05.123456789' zero
 """
-
-
-def shell(folder, line):
-    done = subprocess.run(["bash", "-ec", line], cwd=folder, capture_output=True, timeout=600, check=False)
-    assert done.returncode == 0, (line, done.stdout, done.stderr)
-    return done.stdout.decode(errors="replace")
-
-
-@contextmanager
-def mounted(home, folder, *options, **environment):
-    """Give the process of a mount that is ready."""
-    words = command(home, "mount", str(folder), *options)
-    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "env": os.environ | environment}
-    with subprocess.Popen(words, **pipes) as process:
-        try:
-            assert json.loads(process.stdout.readline()) == {
-                "event": "ready",
-                "folder": str(folder),
-                "pid": process.pid,
-            }
-            yield process
-        finally:
-            process.terminate()
-            assert b"Traceback" not in process.stderr.read()
 
 
 def up(home, listen="tcp://127.0.0.1:0"):

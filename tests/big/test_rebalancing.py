@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.big.large_files import check_pieces, write_pieces
 from tests.big.members import Members, members, sent
-from tests.big.test_large_file import check_pieces, write_pieces
 
 pytestmark = [pytest.mark.big, pytest.mark.usefixtures("own_loopback")]
 SIZE = 200 * 1024**2

@@ -14,7 +14,7 @@ import pytest
 from capsa.faces.cli.demo.processes import run_well
 from tests.big.conftest import SMALL_DISK_SIZE
 from tests.faces.s3.conftest import ALL, MIB, NO_AWS, Program, far_from_aws, refused, up
-from tests.faces.s3.test_troubles import meet
+from tests.faces.s3.meeting import meet
 from tests.node.network import noise
 
 pytestmark = [pytest.mark.big, pytest.mark.usefixtures("shared_loopback")]

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from capsa.faces.cli import main
-from tests.faces.cli.commands.test_completion import EVIL, KEYS, stub_source
+from tests.faces.cli.commands.completions import EVIL, KEYS, stub_source
 
 READY = b"<ready>"
 SHELLS = {"zsh": ["zsh", "-d", "-i"], "fish": ["fish", "-i"]}

@@ -15,7 +15,7 @@ import pytest
 
 from benchmarks.buckets.servers import BUCKET, KEY_ID, SECRET, obtain, serving
 from tests.big.conftest import SMALL_DISK_SIZE
-from tests.big.test_backup_disks import MB, USER, compare, free, mounted
+from tests.big.disks import MB, USER, compare, free, mounted
 from tests.loopback import loopback_alone
 
 pytestmark = pytest.mark.big

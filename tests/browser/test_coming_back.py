@@ -20,14 +20,13 @@ from capsa.core.members.cards import format_card, make_card
 from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.kit_page import draw_kit
 from tests.browser.conftest import PHONE, check_accessible, log_in
-from tests.core.keystore.test_kit import KIT, card
+from tests.browser.recovery_form import CARD, WORDS, choose, photo_of
+from tests.core.keystore.sample_kit import KIT, card
 from tests.faces.http.conftest import Site
 from tests.faces.http.websites import website
 
 pytestmark = pytest.mark.big
 START_MS: Final = 60_000
-CARD: Final = "The contact card, or an invite"
-WORDS: Final = "Your 24 recovery words"
 
 
 @pytest.fixture
@@ -55,12 +54,6 @@ def bens_kit(ann: Site) -> Kit:
     with capsa.Client(home) as ben:
         ben.write("note.txt", b"hello")
         return ben.kit()
-
-
-def choose(page: Page, name: str, kind: str, content: bytes) -> None:
-    with page.expect_file_chooser() as chooser:
-        page.get_by_role("button", name="Choose a file or a photo").click()
-    chooser.value.set_files({"name": name, "mimeType": kind, "buffer": content})
 
 
 def test_slips_are_named_and_no_secret_stays_in_the_browser(ann: Site, page: Page) -> None:
@@ -181,19 +174,6 @@ PHOTOS: Final = {
     "half in the shade": "transform: scale(1.5); mask: linear-gradient(60deg, #0005 20%, #000 50%)",
     "in a mirror": "transform: scale(-1.5, 1.5) rotate(80deg)",
 }
-
-
-def photo_of(browser: Browser, kit_page: str, style: str, more: str = "") -> bytes:
-    """Return a photo of a printed kit that is aimed at its code."""
-    with browser.new_context(viewport={"width": 900, "height": 1100}, device_scale_factor=2) as context:
-        sheet = context.new_page()
-        sheet.set_content(kit_page + more)
-        box = sheet.locator("svg").bounding_box()
-        body = sheet.locator("body").bounding_box()
-        x, y = box["x"] + box["width"] / 2, box["y"] + box["height"] / 2
-        aimed = f"transform-origin: {x - body['x']}px {y}px; translate: {450 - x}px {550 - y}px" if style else ""
-        sheet.add_style_tag(content=f"html {{ background: #321 }} body {{ background: #fed; {style}; {aimed} }}")
-        return sheet.screenshot(type="jpeg", quality=60)
 
 
 def test_the_code_is_read_from_photos_as_people_take_them(page: Page, browser: Browser) -> None:

@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 import capsa
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.browser.conftest import check_accessible, log_in, press
-from tests.browser.test_coming_back import CARD, WORDS
+from tests.browser.recovery_form import CARD, WORDS
 from tests.faces.http.conftest import Site
 from tests.faces.http.websites import website
 

@@ -12,10 +12,10 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
+from tests.browser.waiting import PATIENCE_MS, see
 from tests.faces.http.websites import website
 
 pytestmark = pytest.mark.big
-PATIENCE_MS = 120_000
 
 
 @pytest.fixture
@@ -31,10 +31,6 @@ def describe(folder):
         path.relative_to(folder): (path.is_file() and path.read_bytes(), path.stat().st_mode, path.stat().st_mtime_ns)
         for path in folder.rglob("*")
     }
-
-
-def see(page, text):
-    expect(page.get_by_text(text).first).to_be_visible(timeout=PATIENCE_MS)
 
 
 def test_a_disk_and_the_words_bring_back_a_lost_computer(tmp_path, disk, browser):

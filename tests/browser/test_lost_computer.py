@@ -22,7 +22,7 @@ from capsa.core.schedule import DAY, QUIET_S
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.big.changing_folder import look
 from tests.browser.conftest import DESKTOP, check_accessible, log_in
-from tests.browser.test_coming_back import CARD, WORDS, choose, photo_of
+from tests.browser.recovery_form import CARD, WORDS, choose, photo_of
 from tests.faces.http.conftest import Site
 from tests.faces.http.websites import website
 from tests.node.network import noise

@@ -10,9 +10,9 @@ import time
 import pytest
 from playwright.sync_api import expect
 
-from tests.api.backup.test_progress import MB, staged_backup
+from tests.api.backup.staged import MB, staged_backup
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible
-from tests.browser.test_verdict import partner, site
+from tests.browser.partners import partner, site
 
 __all__ = ["partner", "site"]
 pytestmark = pytest.mark.big

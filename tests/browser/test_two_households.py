@@ -14,7 +14,7 @@ from tests.big.changing_folder import look
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
 from tests.browser.houses import browser_on, running
 from tests.browser.landscapes import landscape
-from tests.browser.test_coming_back import CARD, WORDS
+from tests.browser.recovery_form import CARD, WORDS
 from tests.walks.routers import internet
 
 pytestmark = pytest.mark.big

@@ -2,38 +2,20 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
-
 import pytest
 from playwright.sync_api import expect
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.faces.cli.demo.processes import run_well
 from tests.browser.conftest import check_accessible
-from tests.faces.http.conftest import Site
+from tests.browser.partners import partner, site
 
+__all__ = ["partner", "site"]
 pytestmark = pytest.mark.big
 _DROP = """async () => {
   const { queue } = await import("/uploads.js");
   queue.add([{ key: "new.txt", file: new File(["new"], "new.txt") }]);
   return document.querySelector(".health").dataset.safety;
 }"""
-
-
-@pytest.fixture
-def partner():
-    """What ends Ben's node."""
-    with ExitStack() as stack:
-        yield stack
-
-
-@pytest.fixture
-def site(tmp_path, partner):
-    ann, ben = tmp_path / "ann", tmp_path / "ben"
-    run_well(ann, "init", "--no-passphrase", "--name", "Ann", "--copies", "1")
-    with NodeProcess.started(ann, "--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0") as node:
-        run_well(ben, "join", "--no-passphrase", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
-        partner.enter_context(NodeProcess.started(ben, "--listen", "none", "--http", "off"))
-        yield Site(ann, str(node.http))
 
 
 def test_the_sentence_follows_uploads_backups_and_the_partner(site, partner, open_page, tmp_path):

@@ -17,22 +17,11 @@ from capsa.core.backups import (
     describe_schedule,
     is_delicate,
     is_outdated,
-    mark_of,
 )
 from capsa.errors import FormatError
+from tests.core.sample_backups import DAY, DOCUMENTS, HOUR, NOW, RECORD
 
 VECTORS = json.loads((Path(__file__).parents[1] / "vectors" / "settings.json").read_text())
-NOW, HOUR, DAY = 1_797_000_000, 3600, 86400
-DOCUMENTS = FolderRecord("~/Documents", "documents", DAY, 180, False, ("*.tmp",), True, "10%", NOW - 60)
-RECORD = SettingsRecord(
-    1,
-    b"\x01" * 32,
-    NOW,
-    (DOCUMENTS, FolderRecord("/mnt/films", "tv/films", HOUR, watch=True, failed=True)),
-    (0, 0, 30, 0, 12, 0, 0),
-    ("/bin/tell-me", "backup"),
-    (mark_of(b"\x02" * 32, "music"),),
-)
 
 
 def test_a_record_is_written_and_read_as_ever():

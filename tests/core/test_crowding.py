@@ -13,7 +13,7 @@ from capsa.core.gossip.values import Record
 from capsa.core.keys import DeviceKey
 from capsa.core.members.statements import certify
 from capsa.core.messages import Sync
-from tests.core.gossip.test_sync import (
+from tests.core.gossip.cast import (
     FOUNDER,
     FOUNDER_DEVICE,
     GUEST,

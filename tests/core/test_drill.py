@@ -5,21 +5,14 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from blake3 import blake3
 
-from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, DrillHistory, Miss, Outcome, Sample
-from capsa.core.files.pages import CHUNK_SIZE, Kind
+from capsa.core.files.pages import CHUNK_SIZE
+from tests.core.sample_versions import version
 
 HOUR, DAY, NOW = 3600, 86400, 1_800_000_000
 SEED = bytes(32)
 PASSED = Drill(Outcome.PASSED)
-
-
-def version(number, size):
-    root = blake3(b"%d" % number).digest()
-    dot = Dot(bytes(32), 1, number)
-    return VersionEntry(f"{number:07}", dot, 1, Kind.FILE, size, "", 0, root, root, bytes(16), root, 1, 2, 0)
 
 
 def chosen(versions, size=SAMPLE_SIZE, seed=SEED, suspects=None):

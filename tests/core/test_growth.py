@@ -2,37 +2,26 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
-from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.encoding import encode
 from capsa.core.gossip.sync import Gossip
-from capsa.core.ids import NetworkId
 from capsa.core.members.roster import Roster
-from capsa.core.members.statements import STATEMENT_SIZE_MAX, verify_record, verify_statement
+from capsa.core.members.statements import verify_record, verify_statement
 from capsa.core.messages import LIST_MAX, Sync
 from capsa.core.signatures import decode_signed, encode_signed, sign
 from capsa.errors import FormatError
 from tests.core.cast import Cast
-from tests.core.gossip.test_sync import exchange, over_the_wire
-
-VECTORS: dict[str, list[Any]] = json.loads((Path(__file__).parents[1] / "vectors" / "growth.json").read_text("utf-8"))
-MEMBERSHIP = [bytes.fromhex(signed) for signed in VECTORS["statements"]]
-NETWORK = NetworkId(blake3(MEMBERSHIP[0]).digest())
-UNREAD = [bytes.fromhex(vector["signed"]) for vector in VECTORS["unread"]]
-GOSSIPED = [vector for vector in VECTORS["grown"] if vector["kind"] in ("record", "head")]
-GROWN = [bytes.fromhex(vector["signed"]) for vector in GOSSIPED]
-LARGE = encode_signed(sign(Cast("olga").device("anna"), "scroll", NETWORK, bytes(STATEMENT_SIZE_MAX)))
+from tests.core.gossip.cast import exchange, over_the_wire
+from tests.core.later_values import GROWN, LARGE, MEMBERSHIP, NETWORK, UNREAD, VECTORS
 
 
 def read(kind: str, signed: bytes) -> Any:

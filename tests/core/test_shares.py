@@ -17,7 +17,7 @@ from capsa.core.members.statements import certify, invite, revoke
 from capsa.core.messages import Sync
 from capsa.core.signatures import Signed, encode_signed
 from tests.core.cast import NOW, Cast, seed
-from tests.core.gossip.test_sync import contents, exchange
+from tests.core.gossip.cast import contents, exchange
 from tests.variants import some
 
 HONEST = Cast("a")

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from capsa.core.keys import DeviceKey
-from capsa.core.messages import Message, Ping
+from capsa.core.messages import Message, Ping, Pong
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Transport
 from capsa.net.identity import SharedSecret
 from capsa.net.local import CommandServer, connect
@@ -179,3 +179,7 @@ class _MeddledConnection:
 
     def write(self, data: memoryview) -> bool:
         return self._connection.write(memoryview(self._meddler.change(data)))
+
+
+async def ping(session: Session, number: int = 1) -> None:
+    assert (await session.call(Ping(number), timeout=5)).body == Pong(number)

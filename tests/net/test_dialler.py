@@ -14,9 +14,8 @@ from capsa.net.pool import HANDSHAKE_TIMEOUT_SECONDS, Pool
 from capsa.net.session import Session
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
-from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, running
+from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, ping, running
 from tests.net.memory_network import MemoryConnection, MemoryNetwork
-from tests.net.test_pool import ping
 
 B = device("b").node
 TCP, WS, WSS, RELAY = "tcp://b:4747", "ws://b:80/capsa", "wss://b:443/capsa", "relay://c/b"

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from capsa.core.ids import NodeId
-from capsa.core.messages import Hello, Message, Ping, Pong
+from capsa.core.messages import Hello, Message, Ping
 from capsa.core.wire.envelope import Codec
 from capsa.errors import (
     BusyError,
@@ -29,7 +29,7 @@ from capsa.net.secure import SecureChannel
 from capsa.net.session import RETIRE_GRACE_SECONDS, Session
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
-from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, running
+from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, ping, running
 from tests.net.memory_network import MemoryNetwork
 
 A, B, C, D = (device(name).node for name in "abcd")
@@ -48,10 +48,6 @@ class CountingNetwork(MemoryNetwork):
         self.dials += 1
         await self.gate.wait()
         return await super().dial(address, receiver)
-
-
-async def ping(session: Session, number: int = 1) -> None:
-    assert (await session.call(Ping(number), timeout=5)).body == Pong(number)
 
 
 async def settle(condition: Callable[[], bool]) -> None:

@@ -47,7 +47,7 @@ from typing import Any, Final
 
 from capsa.faces.cli.demo.processes import NodeProcess, command
 from tests.faces.s3.conftest import Bucket, Program, far_from_aws
-from tests.faces.s3.test_multipart import Upload
+from tests.faces.s3.uploads import Upload
 from tests.homes import stop_all
 from tests.photos import photo
 from tests.releases.capsas import COMMITS, Capsa, released, until

@@ -9,7 +9,7 @@ from capsa.api.home.settings import read_settings
 from capsa.errors import UnknownKindError
 from tests.machines import battery, write_supplies
 from tests.releases.capsas import BEFORE_PACKS, TODAY, Capsa, until
-from tests.releases.test_together import make_file, mixed_network, old  # noqa: F401 - a fixture
+from tests.releases.networks import make_file, mixed_network, old  # noqa: F401 - a fixture
 
 
 @pytest.mark.full

@@ -10,7 +10,7 @@ import pytest
 
 from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
-from tests.releases.test_together import Network, make_file
+from tests.releases.networks import Network, make_file
 
 
 @pytest.mark.big

@@ -14,7 +14,7 @@ from capsa.core.backups import VERSION, FolderRecord, SettingsRecord
 from capsa.platform.machine.paths import exchanged_path
 from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
-from tests.releases.test_together import Network, make_file
+from tests.releases.networks import Network, make_file
 
 
 @pytest.mark.big

@@ -9,7 +9,7 @@ import pytest
 from tests.homes import stop_all
 from tests.node.network import noise
 from tests.releases.capsas import COMMITS, TODAY, released
-from tests.releases.test_together import Network
+from tests.releases.networks import Network
 from tests.stores.bucket.service import KEY, s3_service
 
 

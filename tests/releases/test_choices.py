@@ -7,7 +7,7 @@ import pytest
 from tests.api.household import fill
 from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, TODAY, released
-from tests.releases.test_together import Network
+from tests.releases.networks import Network
 
 
 @pytest.mark.full

@@ -6,7 +6,7 @@ import pytest
 
 from tests.faces.cli.inprocess import run_well
 from tests.releases.capsas import BEFORE_PACKS, TODAY
-from tests.releases.test_together import make_file, mixed_network, old  # noqa: F401 - a fixture
+from tests.releases.networks import make_file, mixed_network, old  # noqa: F401 - a fixture
 
 
 @pytest.mark.full

@@ -6,13 +6,13 @@ from functools import partial
 
 import pytest
 
-from tests.big.test_mount import mounted, shell
+from tests.big.mounts import mounted, shell
 from tests.faces.dav.conftest import ALL, Drive, patch, up
-from tests.faces.dav.test_programs import as_word, copy_as_finder
+from tests.faces.dav.programs import as_word, copy_as_finder
 from tests.homes import stop_all
 from tests.node.network import noise
 from tests.releases.capsas import COMMITS, TODAY, released, until
-from tests.releases.test_together import Network
+from tests.releases.networks import Network
 
 
 @pytest.mark.big

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
-from tests.releases.test_together import Network, make_file, mixed_network, same
+from tests.releases.networks import Network, make_file, mixed_network, same
 
 
 def _sees(network: Network, name: str, count: int, *words: str) -> bool:

@@ -10,7 +10,7 @@ import apsw
 import pytest
 
 from tests.releases.capsas import FIRST, Capsa, released, until
-from tests.releases.test_together import make_file, mixed_network, same
+from tests.releases.networks import make_file, mixed_network, same
 
 FOLDING = """
 from capsa.core.catalog import folds

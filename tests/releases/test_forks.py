@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases.capsas import FIRST, TODAY, released, until
-from tests.releases.test_together import make_file, mixed_network, same
+from tests.releases.networks import make_file, mixed_network, same
 
 
 @pytest.mark.full

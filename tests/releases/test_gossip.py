@@ -15,7 +15,7 @@ from capsa.core.gossip.sync import Gossip
 from capsa.core.members.roster import Roster
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed
-from tests.core.test_growth import GROWN, LARGE, MEMBERSHIP, UNREAD
+from tests.core.later_values import GROWN, LARGE, MEMBERSHIP, UNREAD
 from tests.releases.capsas import FIRST, released
 
 HEAR = """

@@ -14,8 +14,8 @@ from tests.faces.s3.conftest import Bucket, Program, far_from_aws, refused, up
 from tests.homes import stop_all
 from tests.releases.add import describe_objects
 from tests.releases.capsas import BEFORE_PACKS
+from tests.releases.family import Family
 from tests.releases.homes import BEN, BUCKET, CLOUD, DESKTOP, LAPTOP, RELEASES, lay_out, manifest, tree, use_bucket
-from tests.releases.test_homes import Family
 from tests.stores.bucket.service import KEY, s3_service
 from tests.variants import few
 

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from tests.releases.capsas import COMMITS, TODAY, released, until
-from tests.releases.test_together import make_file, mixed_network, same
+from tests.releases.networks import make_file, mixed_network, same
 
 
 @pytest.mark.big

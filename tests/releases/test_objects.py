@@ -7,10 +7,10 @@ from functools import partial
 import pytest
 
 from tests.faces.s3.conftest import ALL, MIB, Program, far_from_aws, up
-from tests.faces.s3.test_multipart import FIRST, Upload
+from tests.faces.s3.uploads import FIRST, Upload
 from tests.homes import stop_all
 from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
-from tests.releases.test_together import Network
+from tests.releases.networks import Network
 
 
 @pytest.mark.big

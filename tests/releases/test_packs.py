@@ -13,9 +13,9 @@ from capsa.core.files.caps import parse_cap
 from capsa.faces.cli.exits import Exit
 from tests.homes import stop_all
 from tests.releases.capsas import BEFORE_PACKS, COMMITS, FIRST, TODAY, released, until
+from tests.releases.family import segments
 from tests.releases.homes import tree
-from tests.releases.test_homes import segments
-from tests.releases.test_together import Network, make_file, same
+from tests.releases.networks import Network, make_file, same
 
 pytestmark = pytest.mark.full
 

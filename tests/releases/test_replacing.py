@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released
-from tests.releases.test_together import forgo_packs, mixed_network
+from tests.releases.networks import forgo_packs, mixed_network
 
 
 @pytest.mark.full

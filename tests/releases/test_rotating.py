@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases.capsas import FIRST, TODAY, released, until
-from tests.releases.test_together import Network, make_file, mixed_network, same
+from tests.releases.networks import Network, make_file, mixed_network, same
 
 
 def _sees_nobody(network: Network, name: str) -> bool:

@@ -9,7 +9,7 @@ import pytest
 import capsa
 from tests.photos import colour_of, photo
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
-from tests.releases.test_together import mixed_network, same
+from tests.releases.networks import mixed_network, same
 
 
 @pytest.mark.big

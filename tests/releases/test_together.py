@@ -3,111 +3,15 @@
 from __future__ import annotations
 
 import filecmp
-import random
-from collections.abc import Iterator
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess
-from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released, until
+from tests.releases.capsas import FIRST, TODAY, Capsa, until
+from tests.releases.networks import FILE_SIZE, make_file, mixed_network, old, same
 
-_SIZE: Final = 2_500_000
-"""Three chunks."""
-
-
-@pytest.fixture(scope="module", params=COMMITS)
-def old(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Capsa:
-    return released(request.param, tmp_path_factory.mktemp("released"))
-
-
-class Network:
-    """Homes in one folder, each with the capsa that runs there, and their nodes."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.capsas: dict[str, Capsa] = {}
-        self.nodes: dict[str, NodeProcess] = {}
-        self.phrase = ""
-        """The recovery words of the founder."""
-
-    def ask(self, name: str, *words: str | Path, stdin: str = "") -> dict[str, Any]:
-        """Return the last document of a command in a home."""
-        return self.capsas[name].ask(self.folder / name, *words, stdin=stdin)
-
-    def up(self, name: str) -> None:
-        self.nodes[name] = self.capsas[name].up(self.folder / name)
-
-    def stop(self, name: str) -> None:
-        self.nodes.pop(name).stop()
-
-    def join(self, name: str, capsa: Capsa, *, host: str) -> None:
-        """Let a new member in by an invite of `host`, and start its node."""
-        self.capsas[name] = capsa
-        self.ask(name, "join", "--name", name.title(), stdin=self.ask(host, "invite")["invite"])
-        self.up(name)
-
-    def meet(self) -> None:
-        """Wait until every node sees all the others alive."""
-        for name in self.nodes:
-            until(partial(self._sees_all, name), f"{name} to see {list(self.nodes)}")
-
-    def put(self, name: str, *words: str | Path) -> str:
-        """Store a file in three copies; return its key."""
-        stored = self.ask(name, "put", *words)
-        assert stored["copies"]["durable"] == 3, f"{name}, by {self.capsas[name].name}: {stored}"
-        return str(stored["key"])
-
-    def lists(self, name: str, keys: set[str]) -> bool:
-        """Whether these are the keys that a home lists."""
-        return {line["key"] for line in self.capsas[name].run(self.folder / name, "ls").documents} == keys
-
-    def has(self, name: str, key: str) -> bool:
-        """Whether a home lists this key."""
-        return any(line["key"] == key for line in self.capsas[name].run(self.folder / name, "ls").documents)
-
-    def _sees_all(self, name: str) -> bool:
-        nodes = self.ask(name, "peers")["nodes"]
-        return sum(node["state"] == "alive" for node in nodes) == len(self.nodes)
-
-
-def forgo_packs(home: Path) -> None:
-    """Have a new home of today write only what a released computer of its owner can read, should one come later."""
-    (home / "capsa.toml").write_text('packs = "no"\n')
-
-
-@contextmanager
-def mixed_network(folder: Path, one: Capsa, other: Capsa, *, packs: bool = True) -> Iterator[Network]:
-    """Ann and Cleo run `one` capsa, and Ben the `other`: each has been invited by a node of the version it lacks."""
-    network = Network(folder)
-    try:
-        network.capsas["ann"] = one
-        network.phrase = network.ask("ann", "init", "--name", "Ann", "--copies", "2")["phrase"]
-        if not packs and one is TODAY:
-            forgo_packs(folder / "ann")
-        network.up("ann")
-        network.join("ben", other, host="ann")
-        network.join("cleo", one, host="ben")
-        network.meet()
-        yield network
-    finally:
-        stop_all(list(network.nodes.values()))
-
-
-def make_file(path: Path, seed: int, size: int = _SIZE) -> Path:
-    path.write_bytes(random.Random(seed).randbytes(size))
-    return path
-
-
-def same(network: Network, name: str, key: str, source: Path, *words: str) -> bool:
-    """Whether a home gets a file bit for bit."""
-    back = network.folder / "back"
-    network.ask(name, "get", key, *words, "-o", back, "--force")
-    return filecmp.cmp(source, back, shallow=False)
+__all__ = ["old"]
 
 
 @pytest.mark.full
@@ -152,7 +56,7 @@ def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_no
         for name in ("ben", "cleo"):
             network.stop(name)
         assert same(network, "laptop", "film.mkv", file)
-        assert network.ask("laptop", "status")["bytes"] < 1.5 * _SIZE  # the removed file could not be recovered
+        assert network.ask("laptop", "status")["bytes"] < 1.5 * FILE_SIZE  # the removed file could not be recovered
 
 
 @pytest.mark.full

@@ -11,7 +11,7 @@ import pytest
 
 import capsa
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
-from tests.releases.test_together import Network, mixed_network
+from tests.releases.networks import Network, mixed_network
 
 
 def waits_for(network: Network, name: str, *others: str) -> bool:

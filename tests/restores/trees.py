@@ -6,7 +6,7 @@ import os
 import random
 import stat
 
-from tests.core.files.test_attributes import acl
+from tests.core.files.sample_attributes import acl
 from tests.restores.oracle import paths_in
 
 PATH_SIZE_MAX = 4095

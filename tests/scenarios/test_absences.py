@@ -10,7 +10,7 @@ from capsa.core.control.status import Peers, PeersReply
 from capsa.core.peers.absences import Absent, AbsentReply
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import NAMES, REPAIR_AFTER, Members
+from tests.scenarios.departures import NAMES, REPAIR_AFTER, Members
 
 WEEK = 7 * 86400
 

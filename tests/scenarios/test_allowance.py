@@ -13,9 +13,9 @@ from capsa.core.ids import block_id
 from capsa.node.store import page_allowance
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_devices import settle_again
-from tests.scenarios.test_gaps import restart, seen
-from tests.scenarios.test_removal import claim_of, claims_at, remove
+from tests.scenarios.devices import settle_again
+from tests.scenarios.gaps import restart, seen
+from tests.scenarios.removals import claim_of, claims_at, remove
 
 pytestmark = pytest.mark.full
 

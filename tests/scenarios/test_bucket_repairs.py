@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.scenarios.test_buckets import scenario
+from tests.scenarios.buckets import scenario
 from tests.variants import few
 
 pytestmark = pytest.mark.full

@@ -16,8 +16,8 @@ from capsa.node.blocks.fetcher import Fetcher
 from capsa.testing.world.inspection import holdings
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_devices import listed, recovered, settle_again
-from tests.scenarios.test_removal import claims_at, remove
+from tests.scenarios.devices import listed, recovered, settle_again
+from tests.scenarios.removals import claims_at, remove
 
 pytestmark = pytest.mark.full
 

@@ -10,8 +10,7 @@ from capsa.core.targets.layout import StateName
 from capsa.testing.world.bucket import Trouble
 from capsa.testing.world.places import address_of
 from tests.scenarios.household import take_inventory
-from tests.scenarios.test_targets import ROT, damage, names_in, prefix_of, tell
-from tests.scenarios.test_untrusted_targets import add_file
+from tests.scenarios.targets import ROT, add_file, damage, names_in, prefix_of, tell
 
 __all__ = ["tell"]
 pytestmark = pytest.mark.full

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from capsa.testing.world.faults import FOREVER, Operation
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import NAMES, QUICK, REPAIR_AFTER, Members
-from tests.scenarios.test_removal import remove
+from tests.scenarios.departures import NAMES, QUICK, REPAIR_AFTER, Members
+from tests.scenarios.removals import remove
 
 
 @pytest.mark.full

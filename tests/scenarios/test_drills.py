@@ -38,9 +38,9 @@ from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.world import simulate
 from tests.fuzz.targets.notes import vectors_of
 from tests.node.network import noise
-from tests.scenarios.test_devices import settle_again
-from tests.scenarios.test_gaps import restart, revoke_laptop, snapshots_of
-from tests.scenarios.test_removal import remove
+from tests.scenarios.devices import settle_again
+from tests.scenarios.gaps import restart, revoke_laptop, snapshots_of
+from tests.scenarios.removals import remove
 
 LOST, OFF, WAITING, PASSED = Outcome.LOST, Outcome.UNREACHABLE, Outcome.WAITING, Outcome.PASSED
 FILES = {"empty": b"", "note": b"a note", "film": noise(9000), "song": noise(3000, "song")}

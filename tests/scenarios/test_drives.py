@@ -22,7 +22,7 @@ from capsa.errors import CapsaError, DeadlineError, IntegrityError
 from capsa.runtime import loop_time
 from capsa.testing.world.inspection import forget_block, lose_disk
 from tests.node.network import noise
-from tests.scenarios.test_programs import KEEPER, in_street, pieces_of
+from tests.scenarios.programs import KEEPER, in_street, pieces_of
 
 pytestmark = pytest.mark.gate
 

@@ -11,8 +11,7 @@ from capsa.errors import OverstrainedError
 from capsa.stores.bucket.base import UnreadableError
 from capsa.testing.world.bucket import Trouble
 from tests.scenarios.household import take_inventory
-from tests.scenarios.test_targets import carry_to_ben, names_in, prefix_of, tell
-from tests.scenarios.test_untrusted_targets import add_file, states_on, work
+from tests.scenarios.targets import add_file, carry_to_ben, names_in, prefix_of, states_on, tell, work
 
 __all__ = ["tell"]
 pytestmark = pytest.mark.full

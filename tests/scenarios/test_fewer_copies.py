@@ -17,7 +17,7 @@ from capsa.api.members.choices import set_copies
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.replication import ask_replication
 from capsa.core.schedule import FolderRule
-from tests.scenarios.test_needed_data import INTERIM, LAST, among  # noqa: F401 - a fixture
+from tests.scenarios.backups import INTERIM, LAST, among  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.gate
 

@@ -11,7 +11,7 @@ from capsa.core.catalog.heads import Head
 from capsa.core.control import commands as c
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_devices import listed, only, recovered, settle_again
+from tests.scenarios.devices import listed, only, recovered, settle_again
 
 NAMES = ["ann", "ben", "cat"]
 

@@ -21,8 +21,8 @@ from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_devices import agree, listed, only, settle_again
-from tests.scenarios.test_removal import remove
+from tests.scenarios.devices import agree, listed, only, settle_again
+from tests.scenarios.removals import remove
 
 NAMES = ["ann", "ben", "cat"]
 OTHERS = ["ben", "cat", "desk"]

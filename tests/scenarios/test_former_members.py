@@ -14,7 +14,7 @@ from capsa.core.signatures import Signed, encode_signed
 from capsa.testing.world.members import TIMING
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_collection import BIN, ROUND, YEAR, Keepers
+from tests.scenarios.keepers import BIN, ROUND, YEAR, Keepers
 
 KEPT = 200.0
 OTHERS = ["ann", "cat", "dan"]

@@ -8,76 +8,22 @@ import pytest
 
 from capsa.api.members.revoke import revoke as revoke_device
 from capsa.client.listings.snapshots import read_snapshots
-from capsa.client.members import publish
 from capsa.client.scan.jobs import PutOptions
-from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.pages import fetch_root
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.ids import format_id
-from capsa.core.members.statements import revoke
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.homes import connect, lay_out_home
 from capsa.testing.world.inspection import forget_block
-from capsa.testing.world.members import SHAPE, Circle
-from capsa.testing.world.sources import START, SeededEntropy
+from capsa.testing.world.members import Circle
+from capsa.testing.world.sources import SeededEntropy
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_devices import recovered, settle_again
-from tests.scenarios.test_removal import claims_at, remove
+from tests.scenarios.devices import recovered, settle_again
+from tests.scenarios.gaps import household, leave_with_note, revoke_laptop, seen, snapshots_of
+from tests.scenarios.removals import claims_at, remove
 
 pytestmark = pytest.mark.full
-
-
-class Notes(dict):
-    def read(self, name):
-        return self.get(name, b"")
-
-    def write(self, name, note):
-        self[name] = note
-
-
-def snapshots_of(client):
-    return SnapshotService(client.files, Notes(), shape=SHAPE)
-
-
-async def household(world, earlier=None):
-    """Ann's desktop and her laptop have stored a file each at Ben's, who takes nothing more after that."""
-    circle = Circle(world, ["ann", "ben"], bare=["ann"], copies=1)
-    await circle.gather()
-    await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
-    await circle.met()
-    await circle.put("ann", {"thesis": b"thesis" * 500})
-    await circle.put("laptop", earlier or {"early": b"early"})
-    await restart(circle, "ben", capacity=0)
-    return circle
-
-
-async def restart(circle, name, **settings):
-    await circle.host(name).stop()
-    circle.change(name, **settings)
-    circle.start(name)
-    await circle.met()
-
-
-async def seen(circle, name="ann"):
-    """The keys that a home lists, and the computers that it names."""
-
-    async def look(client):
-        contents = await client.files.catalog.contents()
-        return {view.key async for view in contents.scan()}, [gap.name for gap in client.link.gaps.since()]
-
-    return await circle.run(name, look)
-
-
-async def revoke_laptop(circle):
-    subject = circle.members["laptop"].device.node
-    statement = revoke(circle.members["ann"].keys.signing, circle.network, subject=subject, created=int(START))
-    await circle.run("ann", lambda client: publish(client.link, [statement]))
-
-
-async def leave_with_note(circle):
-    await circle.put("laptop", {"note": b"note"})
-    await circle.cut_power("laptop")
 
 
 def test_a_laptop_that_is_off_hides_its_last_put_until_it_returns():

@@ -22,8 +22,8 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_previews import QUICK
-from tests.scenarios.test_shedding import FILM, MIB, Family, full
+from tests.scenarios.friends import QUICK
+from tests.scenarios.shedding import FILM, MIB, Family, full
 
 pytestmark = pytest.mark.gate
 MIXED = {"film.mov": 8 * MIB, **{f"{number % 3}/note {number}": 200_000 for number in range(40)}}

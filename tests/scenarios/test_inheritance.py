@@ -32,10 +32,10 @@ from capsa.testing.world.lying.node import lying
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_devices import settle_again
-from tests.scenarios.test_gaps import restart, snapshots_of
-from tests.scenarios.test_offloading import Witness
-from tests.scenarios.test_removal import claim_of, remove, view_of
+from tests.scenarios.devices import settle_again
+from tests.scenarios.gaps import restart, snapshots_of
+from tests.scenarios.offloading import Witness
+from tests.scenarios.removals import claim_of, remove, view_of
 
 QUICK = replace(TIMING, repair_after=120.0, confirm=15.0, collect=15.0, mend=10.0, confirm_returned=10.0)
 SETTLED = 40.0

@@ -13,7 +13,7 @@ from capsa.core.members.statements import revoke
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import QUICK
+from tests.scenarios.departures import QUICK
 
 pytestmark = pytest.mark.full
 

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import Members
+from tests.scenarios.departures import Members
 
 DAY = 600.0
 EVENING = 0.6 * DAY

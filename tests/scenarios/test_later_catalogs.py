@@ -16,7 +16,7 @@ from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_devices import listed, only, recovered, settle_again
+from tests.scenarios.devices import listed, only, recovered, settle_again
 
 NAMES = ["ann", "ben", "cat"]
 

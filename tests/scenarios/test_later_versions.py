@@ -23,7 +23,7 @@ from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_devices import listed, recovered, settle_again
+from tests.scenarios.devices import listed, recovered, settle_again
 
 _WORDS: Final = 2
 """New values of each kind in each list."""

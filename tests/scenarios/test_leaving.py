@@ -13,8 +13,8 @@ from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import NAMES, REPAIRED_SECONDS, Members
-from tests.scenarios.test_retained_copies import held, put_and_release
+from tests.scenarios.departures import NAMES, REPAIRED_SECONDS, Members
+from tests.scenarios.retention import held, put_and_release
 
 
 async def ask(

@@ -17,14 +17,9 @@ from capsa.testing.world.faults import FOREVER, Faults, Operation
 from capsa.testing.world.inspection import holdings, lose_disk, lose_store
 from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
+from tests.scenarios.sample_files import some_files
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay"]
-
-
-def some_files(world: World) -> dict[str, bytes]:
-    return {
-        f"folder/{number}": world.chance.randbytes(world.chance.choice([10, 600, 5_000, 20_000])) for number in range(6)
-    }
 
 
 async def check_files(circle: Circle, reader: str, stored: dict[str, Stored], files: dict[str, bytes]) -> None:

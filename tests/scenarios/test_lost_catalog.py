@@ -25,7 +25,7 @@ from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import USB, Household
-from tests.scenarios.test_returned_catalog import SECOND, lose_the_catalog
+from tests.scenarios.lost_catalog import SECOND, lose_the_catalog
 
 pytestmark = pytest.mark.gate
 

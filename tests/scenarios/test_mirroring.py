@@ -16,7 +16,7 @@ from capsa.client.scan.mounts import Borders
 from capsa.core.files.mirror import MirrorLimit
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_devices import agree, settle_again
+from tests.scenarios.devices import agree, settle_again
 
 
 async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:

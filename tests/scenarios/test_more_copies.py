@@ -12,7 +12,7 @@ from capsa.core.members.statements import choose_copies
 from capsa.testing.world.inspection import copies, lose_disk
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_loss import some_files
+from tests.scenarios.sample_files import some_files
 
 pytestmark = pytest.mark.gate
 REPAIR_AFTER = 120.0

@@ -20,7 +20,7 @@ from capsa.core.keys import Label
 from capsa.errors import CapsaError, IncompleteError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_gaps import household, leave_with_note, seen
+from tests.scenarios.gaps import household, leave_with_note, seen
 
 DATA = b"".join(number.to_bytes(2, "big") for number in range(3_500))
 """Seven chunks, in a tree of two levels."""

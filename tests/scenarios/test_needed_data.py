@@ -5,16 +5,13 @@ from __future__ import annotations
 import asyncio
 import io
 import os
-import shutil
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from unittest import mock
 
-import msgspec
 import pytest
 
-from capsa.api.backup.order import MANUAL, SCHEDULED, BackupOrder, SnapshotRule
+from capsa.api.backup.order import BackupOrder
 from capsa.api.backup.run import back_up
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
@@ -26,7 +23,6 @@ from capsa.api.files.remove import Removal
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.shares import share, view_shared
 from capsa.api.health import verdict
-from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
@@ -35,7 +31,7 @@ from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot, snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
-from capsa.api.snapshots.listing import find_snapshots, list_snapshots
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.claim.signer import Block, keep_small
 from capsa.client.copies.replication import ask_replication, ask_summary
@@ -45,7 +41,6 @@ from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.publications.publisher import Publisher
 from capsa.client.scan.jobs import PutOptions, ignore_progress
-from capsa.client.scan.sources import Fingerprint
 from capsa.client.scan.walk import walk
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.recorder import SnapshotFiles
@@ -57,7 +52,6 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.caps import parse_cap
-from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id, format_id
 from capsa.core.schedule import FolderRule
@@ -72,129 +66,11 @@ from capsa.node.copies.releases import PendingReleases
 from capsa.node.store.refill import Refiller
 from capsa.runtime import loop_time
 from capsa.testing.world.inspection import copy_disk, lose_store
-from capsa.testing.world.world import simulate
-from tests.scenarios.test_previews import Friends
+from tests.scenarios.backups import DAY, INTERIM, LAST, among, read_tree
 
+__all__ = ["among"]
 pytestmark = pytest.mark.gate
-DAY = 86400
-INTERIM = msgspec.structs.replace(MANUAL, snapshot=SnapshotRule.INTERIM)
-LAST = KeepRules(last=1)
 full = partial(pytest.param, marks=pytest.mark.full)
-
-
-class Backups(Friends):
-    """Ann backs up the folder `docs`."""
-
-    def write(self, **sizes):
-        self.docs.mkdir(exist_ok=True)
-        for name, size in sizes.items():
-            (self.docs / name).write_text(self.world.chance.randbytes(size // 2).hex())
-
-    async def back_up(self, *, by_hand=True, **rule):
-        order = BackupOrder(
-            FolderRule(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule),
-            MANUAL if by_hand else SCHEDULED,
-            meant=True,
-        )
-        done = await self.at("ann", back_up, order)
-        if done.snapshot:
-            self.shown[done.snapshot.id] = _read(self.docs)
-        return done
-
-    async def snapshots(self, name="ann"):
-        return {one.id: one for one in await self.at(name, list_snapshots)}
-
-    async def damaged(self, name="ann"):
-        return [one.id for one in (await self.snapshots(name)).values() if one.damaged]
-
-    async def check_restores(self):
-        """Every listed snapshot gives back the folder as it was, with times and permissions."""
-        listed = await self.snapshots()
-        assert listed
-        for snapshot in listed:
-            shutil.rmtree(target := self.folder / "back", ignore_errors=True)
-            await self.at("ann", restore_folder, "docs", target, {"at": snapshot})
-            assert _read(target / "docs") == self.shown[snapshot]
-
-    async def version(self, name):
-        async def look_up(home):
-            return (await (await home.contents()).look_up(f"docs/{name}")).current
-
-        return await self.at("ann", look_up)
-
-    async def rot(self, block, *names):
-        """Flip a bit in the copies of a block, by default in all."""
-        self.flip_bit(bytes(await self.at("ann", lambda home: home.link.fetch(block))), *names)
-
-    def flip_bit(self, data, *names):
-        for name in names or self.circle.members:
-            disk = self.circle.host(name).disk
-            for file, content in disk.contents().items():
-                if "segments" in file and (start := content.find(data)) >= 0:
-                    disk.rot(file, start + len(data) // 2)
-            disk.drop_caches()
-
-    async def health(self, name="ann"):
-        await self.at(name, ask_health)  # the node begins to ask the members
-        await asyncio.sleep(20)
-        return await self.at(name, ask_health)
-
-    async def held_by_ben(self):
-        """The bytes that Ben keeps once all bins are emptied."""
-        await asyncio.sleep(20)
-        for name in ("ann", "ben"):
-            await self.at(name, lambda home: home.link.ask(EmptyBin(), BinEmptied))
-        return (await self.at("ben", lambda home: ask_status(home.link))).size_bytes
-
-    async def switch_on(self, name):
-        self.circle.start(name)
-        await self.circle.met()
-        await asyncio.sleep(60)
-
-    def pass_days(self, days):
-        for name in self.circle.members:
-            self.circle.host(name).clock.offset += days * DAY
-
-    async def at(self, name, work, *arguments, **options):
-        def on_time(home, *arguments, **options):
-            return work(replace(home, clock=self.circle.host(name).clock), *arguments, **options)
-
-        return await super().at(name, on_time, *arguments, **options)
-
-    async def leave_claim(self, size=50_000):
-        """Claim a block that nothing names, as a command does that dies."""
-        data = self.world.chance.randbytes(size)
-
-        async def store(home):
-            recorder = home.files().recorder
-            await recorder.store_pages([NewPage(block_id(data), data, recorder.new_claim())])
-
-        await self.at("ann", store)
-
-
-def _read(folder):
-    return {one.name: (one.read_bytes(), one.stat().st_mtime_ns, one.stat().st_mode) for one in folder.iterdir()}
-
-
-@pytest.fixture
-def among(tmp_path, monkeypatch):
-    # The files are old by the simulated clock, whatever the real one says: new ones are always read again.
-    monkeypatch.setattr(Fingerprint, "is_racy", lambda *_: False)
-
-    def run(names="ann ben", *, copies=1, **of_ben):
-        def decorate(story):
-            async def main(world):
-                net = Backups(world, tmp_path / "homes", names, copies, "")
-                net.docs, net.shown = tmp_path / "docs", {}
-                net.circle.change("ben", **of_ben)
-                await net.circle.gather()
-                await story(net)
-
-            simulate(main, 0)
-
-        return decorate
-
-    return run
 
 
 # --- one definition of needed data
@@ -298,7 +174,7 @@ def test_no_rule_forgets_the_last_whole_backup_for_one_whose_listing_has_rotted_
         await net.at("ann", forget_snapshots, SnapshotChoice(), LAST)
         assert list(await net.snapshots()) == [whole.id, rotten.id]
         await net.at("ann", restore_folder, "docs", net.folder / "back", {"at": whole.id})
-        assert _read(net.folder / "back/docs") == net.shown[whole.id]
+        assert read_tree(net.folder / "back/docs") == net.shown[whole.id]
 
 
 def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(among):
@@ -433,7 +309,7 @@ def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_t
         await net.switch_off("ann")
         await net.add("laptop", of="ann")
         await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
-        assert _read(net.folder / "back/docs") == net.shown[copied]
+        assert read_tree(net.folder / "back/docs") == net.shown[copied]
 
 
 def test_a_full_holder_that_looks_for_surplus_copies_never_denies_the_only_ones(among, monkeypatch):
@@ -477,7 +353,7 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
         await net.switch_off("ann")
         await net.add("laptop", of="ann")
         await net.at("laptop", restore_folder, "docs", net.folder / "back", {"at": copied})
-        assert _read(net.folder / "back/docs") == net.shown[copied]
+        assert read_tree(net.folder / "back/docs") == net.shown[copied]
 
 
 @pytest.mark.full
@@ -635,7 +511,7 @@ def test_a_backup_between_two_tries_of_a_restore_takes_nothing_from_it(among):
         assert not (await net.back_up(local_copy="no", forget=LAST)).forgotten
         done = await net.at("ann", restore_folder, "docs", None, {})
         assert done.continued and done.newer.id != first == done.snapshot.id
-        assert _read(net.docs) == net.shown[first]
+        assert read_tree(net.docs) == net.shown[first]
         assert (await net.back_up(local_copy="no", forget=LAST)).forgotten == 2
 
 
@@ -828,7 +704,7 @@ def test_a_folder_whose_permissions_are_lost_is_restored_as_private_and_can_be_s
         await net.rot((await net.at("ann", metadata)).root)
         assert (await net.at("ann", restore_folder, "docs", net.folder / "first", {})).failed == 1
         restored = net.folder / "first" / "docs"
-        assert (restored.stat().st_mode & 0o777, _read(restored)) == (0o700, _read(net.docs))
+        assert (restored.stat().st_mode & 0o777, read_tree(restored)) == (0o700, read_tree(net.docs))
         await net.back_up()
         assert (await net.health()).safety == "safe"
 

@@ -20,7 +20,7 @@ from capsa.core.search.lines import REMOVED, UNKNOWN
 from capsa.core.snapshots.record import SHARED
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_rewrites import (
+from tests.scenarios.rewrites import (
     BACKUP,
     DATA,
     OTHERS,

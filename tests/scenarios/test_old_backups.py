@@ -12,8 +12,8 @@ from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copies, copy_disk, holdings
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_offloading import QUICK, ask, offload
-from tests.scenarios.test_removal import remove
+from tests.scenarios.offloading import QUICK, ask, offload
+from tests.scenarios.removals import remove
 
 NAMES = ["ann", "ben", "cat"]
 

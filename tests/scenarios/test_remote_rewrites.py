@@ -16,7 +16,7 @@ from capsa.errors import UnreachableError
 from capsa.testing.swarm.contents import content
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, Circle
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_rewrites import BACKUP, compact, empty_bin, remove, shown, snapshots, view
+from tests.scenarios.rewrites import BACKUP, compact, empty_bin, remove, shown, snapshots, view
 
 pytestmark = pytest.mark.gate
 

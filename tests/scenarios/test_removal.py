@@ -11,41 +11,17 @@ from msgspec.structs import replace
 from capsa.client.commit.removal import Removed
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.view import KeyView
 from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError
 from capsa.node.state.tables import State
-from capsa.testing.world.inspection import copy_disk, holdings
+from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
+from tests.scenarios.removals import claim_of, claims_at, remove, view_of
 
 NAMES = ["ann", "ben", "cat"]
 DATA = bytes(range(256)) * 20
-
-
-async def remove(client: SimulatedClient, *keys: str) -> Removed:
-    """Remove keys; what became of the last."""
-    outcomes = [removed async for removed in client.files.remover.remove(keys)]
-    return outcomes[-1]
-
-
-async def view_of(circle: Circle, name: str, key: str) -> KeyView:
-    async def work(client: SimulatedClient) -> KeyView:
-        return await (await client.files.catalog.contents()).look_up(key)
-
-    return await circle.run(name, work)
-
-
-async def claim_of(circle: Circle, name: str, key: str) -> ClaimId:
-    current = (await view_of(circle, name, key)).current
-    assert current is not None
-    return current.claim
-
-
-async def claims_at(circle: Circle, name: str) -> set[ClaimId]:
-    """The claims of Ann's that keep blocks on a disk whose node does not run."""
-    return {claim for claim, _ in await holdings(circle, name)}
 
 
 async def newest_head_at(circle: Circle, name: str) -> int:

@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import NAMES, REPAIR_AFTER, Members
-from tests.scenarios.test_removal import remove
+from tests.scenarios.departures import NAMES, REPAIR_AFTER, Members
+from tests.scenarios.removals import remove
 
 
 @pytest.mark.full

@@ -13,7 +13,7 @@ from capsa.core.ids import ClaimId
 from capsa.node.state.tables import State
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import Host, World, simulate
-from tests.scenarios.test_removal import claim_of, claims_at, remove
+from tests.scenarios.removals import claim_of, claims_at, remove
 
 pytestmark = pytest.mark.full
 

@@ -12,7 +12,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.listings.pages import ListingPages
 from capsa.client.scan.walk import walk
-from tests.scenarios.test_needed_data import _read, among
+from tests.scenarios.backups import among, read_tree
 
 __all__ = ["among"]
 pytestmark = pytest.mark.gate
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.gate
 
 async def import_as(net, time):
     done = await net.at("ann", backup, net.docs, "docs", {"time": time})
-    net.shown[done.snapshot.id] = _read(net.docs)
+    net.shown[done.snapshot.id] = read_tree(net.docs)
     return done
 
 
@@ -68,8 +68,8 @@ def test_a_damaged_backup_gives_what_it_has_fails_and_names_the_newest_readable_
             {"file": (await net.version("second")).root, "leaf": [*pages.users][-1].id, "listing": root.id}[lost]
         )
         done = await net.at("ann", restore_folder, "docs", net.folder / "back", {})
-        back = _read(net.folder / "back" / "docs")
-        assert not done.complete and back.items() < _read(net.docs).items()
+        back = read_tree(net.folder / "back" / "docs")
+        assert not done.complete and back.items() < read_tree(net.docs).items()
         if lost == "listing":
             assert (done.snapshot, done.newer.id) == (between, newest.id)
         else:

@@ -7,38 +7,13 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.scan.jobs import PutOptions
-from capsa.core.claims import make_release
-from capsa.core.control.commands import Done, EndClaims
 from capsa.core.members.features import RETENTION
 from capsa.core.messages import Hello
 from capsa.net.session import Session
 from capsa.node.peer_stack import PeerStack
-from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.test_departures import NAMES, REPAIR_AFTER, Members
-from tests.scenarios.test_removal import claim_of
-
-RETAINED_SECONDS = 10_000
-
-
-async def put_and_release(members: Members) -> set[bytes]:
-    """Put a retained file of Ann's, and release its claim, though the catalog has it; return its blocks."""
-    options = PutOptions(retain_until=int(START) + RETAINED_SECONDS)
-    await members.circle.put("ann", {"film": members.world.chance.randbytes(60_000)}, options)
-    claim, ann = await claim_of(members.circle, "ann", "film"), members.circle.members["ann"]
-    blocks = {
-        bytes(block) for promise in members.promises.claimed() if promise.claim == claim for block in promise.blocks
-    }
-    note = make_release(ann.keys.signing, members.circle.network, [claim])
-    await members.circle.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
-    await asyncio.sleep(30)  # the others are told
-    return blocks
-
-
-def held(members: Members, name: str) -> set[bytes]:
-    """What lies on a member's disk."""
-    return set(members.platters.records(members.circle.host(name)))
+from tests.scenarios.departures import NAMES, REPAIR_AFTER, Members
+from tests.scenarios.retention import held, put_and_release
 
 
 @pytest.mark.full

@@ -17,38 +17,12 @@ from capsa.api.targets.tasks import remove_target
 from capsa.client.copies.replication import glance_at_summary
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
-from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import USB, Household, take_inventory
+from tests.scenarios.lost_catalog import SECOND, lose_the_catalog
 
 pytestmark = pytest.mark.gate
-
-SECOND = "/media/second"
-
-
-async def lose_the_catalog(world, folder, *, absent=(), replaces=False):
-    """Return the household once Ann has a new computer, and only a drive in her drawer has her old files."""
-    ann = Household(world, folder, ["ben", *absent])
-    circle = ann.circle
-    await circle.gather()
-    for name in absent:
-        await circle.cut_power(name)
-    await ann.add(ann.usb)
-    await ann.put("old", wait=True)
-    await ann.snapshot()
-    await ann.update()
-    ann.places.pull(ann.usb)
-    await circle.cut_power("ann")
-    await circle.cut_power("ben")
-    lose_store(circle.host("ben"))
-    circle.start("ben")
-    ann.add_computer("new", via="ben")
-    await circle.met("new", "ben")
-    await ann.at("new", replace_computer if replaces else revoke, format_id(circle.members["ann"].device.node))
-    await ann.put("new", at="new", wait=True)
-    await asyncio.sleep(60)
-    return ann
 
 
 async def lose_all_but_the_drive(world, folder, *, counted=True, **options):

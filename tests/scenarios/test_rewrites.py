@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from unittest import mock
 
 import pytest
@@ -11,27 +10,17 @@ from msgspec.structs import replace
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import pick, version_id
 from capsa.client.commit.recorder import CatalogTransaction
-from capsa.client.compaction.compactor import Compactor
-from capsa.client.compaction.survey import Rules, Survey
-from capsa.client.listings.snapshots import open_snapshot, read_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by
-from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.rewind import rewind
 from capsa.core.catalog.view import KeyView
-from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.errors import UnreachableError
-from capsa.testing.swarm.contents import content
-from capsa.testing.swarm.snapshots.cast import MemoryNotes
-from capsa.testing.world.members import SHAPE, Circle
+from capsa.testing.world.members import Circle
 from capsa.testing.world.world import simulate
+from tests.scenarios.rewrites import BACKUP, DATA, OTHERS, compact, empty_bin, remove, shown, snapshots, view
 
 pytestmark = pytest.mark.gate
-
-BACKUP = PutOptions(new_version=True, movable=True)
-DATA = content(0, 200)
-OTHERS = {f"other {number}": content(number, 400) for number in range(1, 5)}
 
 
 def alone(work):
@@ -46,46 +35,10 @@ def alone(work):
     simulate(main, 0)
 
 
-def snapshots(client):
-    return SnapshotService(client.files, MemoryNotes(), shape=SHAPE)
-
-
-async def view(client, key="file"):
-    return await (await client.files.catalog.contents()).look_up(key)
-
-
-async def remove(client, *keys):
-    assert not any([one.error async for one in client.files.remover.remove(keys)])
-
-
-async def empty_bin(client):
-    await asyncio.sleep(10)  # the command forgets the packs that it has read
-    await client.link.ask(EmptyBin(), BinEmptied)
-
-
 async def store_in_sparse_pack(client):
     await client.put({"file": DATA, **OTHERS}, BACKUP)
     await remove(client, *OTHERS)
     return (await view(client)).current
-
-
-async def compact(client, meanwhile=None, service=None):
-    survey = Survey(client.link, await client.files.catalog.contents(), Rules(client.host.clock.now()), SHAPE)
-    await survey.measure()
-    rewrite = survey.usage.choose(10**9, SHAPE)
-    assert rewrite.packs
-    if meanwhile is not None:
-        await meanwhile()
-    await Compactor(client.files, service or snapshots(client), rewrite, ignore_progress).run(survey)
-
-
-async def shown(client):
-    """What each snapshot has, oldest first."""
-    found = await read_snapshots(client.link, await client.files.catalog.contents())
-    return [
-        {view.key: await client.get(view.current.cap) async for view in open_snapshot(client.link, one).scan("")}
-        for one in found
-    ]
 
 
 def test_snapshot_claims_the_place_that_it_shows_if_the_one_before_has_another():

@@ -16,68 +16,16 @@ from capsa.api.files.sources import make_sources
 from capsa.api.snapshots.create import make_snapshot
 from capsa.client.puts.moves import Route
 from capsa.client.scan.jobs import Job, PutOptions
-from capsa.client.scan.sources import Fingerprint
 from capsa.core.control.commands import Commit
 from capsa.core.control.copies import Evict, Evicted
-from capsa.core.control.status import Status, StatusReply
 from capsa.errors import NoSpaceError, UnknownKindError
 from capsa.node.copies.offload import Offloader
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.members import Content
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_previews import Friends
+from tests.scenarios.shedding import FILM, MIB, REST, Family, full
 
 pytestmark = pytest.mark.gate
-MIB = 1024 * 1024
-FILM = 200_000
-REST = 30_000
-"""More than the catalog and other tiny blocks take."""
-full = partial(pytest.param, marks=pytest.mark.full)
-
-
-class Family(Friends):
-    """Ann backs up a folder, in which no file was changed a moment ago."""
-
-    def write(self, **sizes):
-        for key, size in sizes.items():
-            self.files[key] = (self.world.chance.randbytes(size), 1)
-
-    async def back_up(self, **options):
-        def open_file(data, fingerprint):
-            source = Content(data)
-            source.fingerprint, source.mtime_ns = fingerprint, fingerprint.mtime_ns
-            self.read += 1
-            return source
-
-        jobs, self.read = [], 0
-        for key, (data, second) in self.files.items():
-            found = Fingerprint(len(data), second * 10**10, 1, 1, 1, 0o644)
-            jobs.append(Job(key, partial(open_file, data, found), len(data), fingerprint=found))
-        how = PutOptions(**{"local_copy": False, "new_version": True, **options})
-        stored = await self.at("ann", lambda home: home.files().put(jobs, how))
-        assert [one.error for one in stored] == [None] * len(jobs)
-        return {one.key: one for one in stored}
-
-    async def status(self, name="ann"):
-        return await self.at(name, lambda home: home.link.ask(Status(), StatusReply))
-
-    async def is_freed(self):
-        status = await self.status()
-        assert (status.underreplicated, status.damaged) == (0, 0)
-        return status.size_bytes < REST
-
-    async def check_content(self):
-        for key in self.files:
-            assert await self.can_read("ann", key)
-
-    def leave_free(self, size):
-        disk = self.circle.host("ann").disk
-        disk.capacity += size - disk.space()[0]
-        return disk
-
-    async def switch_on(self, name):
-        self.circle.start(name)
-        await self.circle.met()
 
 
 @pytest.fixture

@@ -23,10 +23,10 @@ from capsa.core.health.files import Safety
 from capsa.errors import UnreachableError
 from capsa.faces.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
-from tests.scenarios import test_previews
+from tests.scenarios.friends import QUICK, among
 
 pytestmark = pytest.mark.gate
-among = test_previews.among
+__all__ = ["among"]
 
 
 class Hanging(set):
@@ -136,7 +136,7 @@ def test_a_file_that_no_holder_has_is_still_reported_as_lost(among, hanging):
 
 
 def test_a_holder_that_is_away_for_long_may_still_have_its_copy(among, monkeypatch):
-    monkeypatch.setattr(test_previews, "QUICK", replace(test_previews.QUICK, repair_after=100.0))
+    monkeypatch.setattr("tests.scenarios.friends.QUICK", replace(QUICK, repair_after=100.0))
 
     @among("ann ben")
     async def story(net):

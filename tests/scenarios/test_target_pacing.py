@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from capsa.node.targets.keeper import TargetKeeper
-from tests.scenarios.test_targets import tell  # noqa: F401 - a fixture
+from tests.scenarios.targets import tell  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.full
 

@@ -23,8 +23,8 @@ from capsa.testing.world.places import SimDrive, address_of
 from capsa.testing.world.targets import add_drive, recover_from_drive
 from capsa.testing.world.world import simulate
 from tests.node.network import noise
-from tests.scenarios.test_outcomes import HTTP, LARGE, REQUESTS, carry, fill, state_of
-from tests.scenarios.test_programs import Street
+from tests.scenarios.programs import Street
+from tests.scenarios.writes import HTTP, LARGE, REQUESTS, carry, fill, state_of
 
 pytestmark = pytest.mark.full
 USB = "/media/usb"

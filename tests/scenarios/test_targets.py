@@ -12,7 +12,7 @@ from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
 from capsa.api.targets.tasks import remove_target, run_task
-from capsa.core.bucket.objects import OBJECTS, short_id
+from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import Task
 from capsa.core.schedule import DAY
 from capsa.core.targets.layout import DESCRIPTOR
@@ -20,41 +20,16 @@ from capsa.errors import CapsaError, DiskError, RefusedError
 from capsa.testing.world.bucket import Trouble
 from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.places import SimDrive, address_of
-from capsa.testing.world.world import simulate
-from tests.scenarios.household import BIN_DAYS, LARGE, USB, Household, take_inventory
+from tests.scenarios.household import BIN_DAYS, LARGE, USB, take_inventory
+from tests.scenarios.targets import ROT, carry_to_ben, damage, names_in, prefix_of, remove_old, tell
 from tests.variants import few
 
+__all__ = ["tell"]
 pytestmark = pytest.mark.gate
 full, long = pytest.mark.full, pytest.mark.long
 STRIDE = 12
 """Each variant of a test that interrupts at every request takes one in so many."""
 LOCAL_COPY = few({"no local copy": False, "local copy": True})
-
-
-@pytest.fixture
-def tell(tmp_path):
-    """Runs a story in which Ann has made one backup to her drive, and returns what it returns."""
-    numbers = count()
-
-    def run(story, *, friends=(), **options):
-        async def main(world):
-            ann = Household(world, tmp_path / str(next(numbers)), friends)
-            await ann.circle.gather()
-            await ann.add(ann.usb)
-            await ann.put("kept", **options)
-            await ann.put("old", size=2 * LARGE, **options)
-            await ann.put("note", size=300)
-            await ann.snapshot()
-            await ann.update()
-            return await story(ann)
-
-        return simulate(main, 0)
-
-    return run
-
-
-def names_in(drive, folder):
-    return sorted(name for name in drive.objects if f"/{folder}/" in name)
 
 
 def has(drive, blocks):
@@ -66,15 +41,6 @@ def sample(drive):
     """Bytes from the middle of the largest object."""
     data = max(drive.objects.values(), key=len)
     return data[len(data) // 2 :][:32]
-
-
-def prefix_of(ann, name):
-    return short_id(ann.circle.members[name].device.node)
-
-
-async def remove_old(ann, at="ann"):
-    await ann.forget_snapshots(at)
-    await ann.remove("old", at)
 
 
 # --- interruptions
@@ -390,25 +356,6 @@ def test_a_read_only_target_is_still_read(tell):
         await ann.check()
 
     tell(story, local_copy=False)
-
-
-def flipped(data, place):
-    return data[:place] + bytes([data[place] ^ 1]) + data[place + 1 :]
-
-
-ROT = {
-    "flipped": lambda data: flipped(data, len(data) // 2),
-    "flipped at its start": lambda data: flipped(data, 3),
-    "flipped at its end": lambda data: flipped(data, len(data) - 3),
-    "truncated": lambda data: data[: len(data) // 2],
-    "empty": lambda data: b"",
-    "deleted": lambda data: None,
-}
-
-
-def damage(drive, name, rot):
-    if (data := rot(drive.objects.pop(name))) is not None:
-        drive.objects[name] = data
 
 
 @pytest.mark.parametrize("rot", few(ROT))
@@ -968,20 +915,6 @@ def test_a_friend_who_is_invited_later_gets_what_is_only_on_the_target(tell, awa
         await check_without_drive(ann)
 
     tell(story, local_copy=False)
-
-
-async def carry_to_ben(ann, **settings):
-    """Ben joins while he has no space, and imports Ann's drive while her computer is off."""
-    await ann.put(*"abcdef", size=500_000)
-    await ann.update()
-    await ann.invite("ben", capacity=0)
-    await ann.circle.cut_power("ann")
-    ann.circle.change("ben", capacity=10**9, **settings)
-    await ann.restart("ben")
-    ann.circle.places("ben").plug(carried := ann.usb.copy(), "/mnt/ann")
-    done = await ann.at("ben", run_task, Task.IMPORT, address=address_of("/mnt/ann"))
-    assert carried.objects == ann.usb.objects
-    return done
 
 
 def test_after_seeding_little_crosses_the_network(tell):

@@ -7,35 +7,15 @@ import asyncio
 import pytest
 
 from capsa.api.members.replacement import replace_computer
-from capsa.api.targets.tasks import run_task
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import Task
-from capsa.core.targets.layout import STATES, StateName, parse_state_name
+from capsa.core.targets.layout import STATES, StateName
 from tests.scenarios.household import LARGE
-from tests.scenarios.test_targets import names_in, prefix_of, remove_old, tell
+from tests.scenarios.targets import add_file, names_in, prefix_of, remove_old, states_on, tell, work
 
 __all__ = ["tell"]
 pytestmark = pytest.mark.full
 LAST_NUMBER, LAST_TIME = 10**10 - 1, 10**12 - 1
-
-
-def folder_of(drive):
-    """The folder of the target's id, with a slash at its end."""
-    return names_in(drive, STATES)[0].partition(STATES)[0]
-
-
-def add_file(drive, name):
-    drive.objects[path := folder_of(drive) + str(name)] = b"junk" * 20
-    return path
-
-
-def states_on(drive):
-    return [parse_state_name(name.removeprefix(folder_of(drive))) for name in names_in(drive, STATES)]
-
-
-async def work(ann, task, at="ann"):
-    [line] = await ann.lines(at)
-    return await ann.at(at, run_task, task, line.id)
 
 
 def test_a_stray_name_with_the_highest_number_hides_no_later_backup(tell):

@@ -35,7 +35,7 @@ from capsa.testing.world.inspection import forget_block, lose_store
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_gaps import snapshots_of
+from tests.scenarios.gaps import snapshots_of
 
 pytestmark = pytest.mark.gate
 NOTICED_SECONDS = 16

@@ -10,7 +10,6 @@ import pytest
 from capsa.core.ids import block_id
 from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, record_size
 from capsa.errors import DiskError, NoSpaceError
-from capsa.stores.base import BlockStore
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import (
     Block,
@@ -26,40 +25,15 @@ from capsa.testing.world import loop as world_loop
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.faults import FOREVER, Faults, Operation
 from capsa.testing.world.sources import SeededEntropy
+from tests.stores.compacting import SEGMENTS, compact_all, lived, rig_on, used
 from tests.stores.contents import remove_index
 from tests.stores.lives import LATER, Life, Seen, live, look_at
-from tests.stores.rigs import SEGMENT_SIZE, InlineWorkers, SegmentRig, sim_disk
+from tests.stores.rigs import SEGMENT_SIZE, InlineWorkers, sim_disk
 from tests.variants import few
-
-SEGMENTS = "store/segments"
-
-
-def rig_on(disk: SimDisk) -> SegmentRig:
-    return SegmentRig(disk, InlineWorkers())
 
 
 def segment(number: int) -> str:
     return f"{SEGMENTS}/{number:010}.segment"
-
-
-def used(disk: SimDisk) -> int:
-    return sum(len(disk.content(f"{SEGMENTS}/{name}")) for name in disk.names(SEGMENTS))
-
-
-async def compact_all(store: BlockStore) -> int:
-    freed = 0
-    while step := await store.compact():
-        freed += step
-    return freed
-
-
-async def lived(seed: int = 0) -> tuple[SimDisk, Life, Seen]:
-    """A disk on which a store lived, and what that says."""
-    disk = sim_disk(seed)
-    rig = rig_on(disk)
-    async with running(rig.make()) as store:
-        life = await live(store, rig.clock)
-        return disk, life, await look_at(store, life)
 
 
 async def check_rebuilt(disk: SimDisk, life: Life, before: Seen) -> None:

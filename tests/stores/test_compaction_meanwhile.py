@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import sys
 import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 import pytest
 
@@ -18,26 +15,10 @@ from capsa.runtime import Lane
 from capsa.stores.base import BlockStore
 from capsa.stores.disk import SystemDisk, SystemFile
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, release_of, running
+from tests.stores.compacting import compact_all, lived, rig_on, used
+from tests.stores.interposing import InterposingWorkers, open_files
 from tests.stores.lives import LATER, Life, look_at
-from tests.stores.rigs import InlineWorkers, SegmentRig
-from tests.stores.test_compaction import compact_all, lived, rig_on, used
-
-P = ParamSpec("P")
-R = TypeVar("R")
-
-
-class InterposingWorkers(InlineWorkers):
-    """Workers that do something else before their job number `turn`."""
-
-    def __init__(self) -> None:
-        self.turn = -1
-        self.interposed: Callable[[], Awaitable[None]] | None = None
-
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        self.turn -= 1
-        if self.turn == 0 and self.interposed is not None:
-            await self.interposed()
-        return await super().run(lane, fn, *args, **kwargs)
+from tests.stores.rigs import SegmentRig
 
 
 async def discard_everything(store: BlockStore, life: Life) -> None:
@@ -145,13 +126,6 @@ async def test_a_block_that_moves_between_looking_it_up_and_reading_it_is_found(
         assert await store.compact() > 10_000
         assert await got == kept[1]
     workers.close()
-
-
-def open_files() -> list[str]:
-    """What this process has open, where the system says so."""
-    if sys.platform != "linux":
-        return []
-    return [os.readlink(link) for link in Path("/proc/self/fd").glob("*") if link.is_symlink()]  # noqa: PTH115 (gone?)
 
 
 class SlowToRemove(SystemDisk):

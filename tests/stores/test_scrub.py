@@ -16,28 +16,23 @@ from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, r
 from capsa.errors import DiskError
 from capsa.stores.base import BlockStore, Scrubbed
 from capsa.stores.disk import SystemDisk
-from capsa.stores.log import segment_name
 from capsa.stores.reader import FILES_MAX
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import Block, claim_id, claim_part, ids_of, make_blocks, release_of, running
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.faults import Operation
 from tests.stores.contents import remove_index
+from tests.stores.interposing import InterposingWorkers, open_files
 from tests.stores.lives import LATER
 from tests.stores.rigs import InlineWorkers, SegmentRig, sim_disk
-from tests.stores.test_compaction_meanwhile import InterposingWorkers, open_files
+from tests.stores.segment_names import segment
 
-SEGMENTS = "store/segments"
 PAYLOAD = SEGMENT_HEADER_SIZE + RECORD_HEADER_SIZE
 """Where the first payload of a segment begins."""
 
 
 def rig_on(disk: SimDisk) -> SegmentRig:
     return SegmentRig(disk, InlineWorkers())
-
-
-def segment(number: int) -> str:
-    return segment_name(SEGMENTS, number)
 
 
 async def scrub_all(store: BlockStore, size: int) -> tuple[int, int, list[BlockId]]:

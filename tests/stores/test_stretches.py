@@ -9,7 +9,7 @@ from capsa.stores.reader import SegmentReader, read_records
 from capsa.stores.tables.queries import Place
 from capsa.testing.world.faults import Operation
 from tests.stores.rigs import sim_disk
-from tests.stores.test_scrub import SEGMENTS, segment
+from tests.stores.segment_names import SEGMENTS, segment
 
 CONTENT = bytes(range(251)) * 20_000
 

@@ -18,7 +18,7 @@ from tests.walks.disks import disks, plug_in
 from tests.walks.lan import Lan, lan
 from tests.walks.machines import Machine
 from tests.walks.pages import Line, walk
-from tests.walks.test_three_machines import answers, same_tree, the_phrase
+from tests.walks.results import answers, same_tree, the_phrase
 from tests.walks.walking import Walker, by_night, walking
 
 pytestmark = pytest.mark.big

@@ -10,7 +10,7 @@ from tests.node.network import noise
 from tests.walks.households import found_network, type_lines, wait_for_peers, with_values
 from tests.walks.lan import lan
 from tests.walks.pages import walk
-from tests.walks.test_three_machines import answers
+from tests.walks.results import answers
 from tests.walks.walking import walking
 
 SERVICE = "http://192.168.1.2:4750"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import filecmp
 import json
 import re
 import shutil
@@ -10,29 +9,14 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.faces.cli.demo.test_demo import processes_in
 from tests.node.network import noise
 from tests.walks.households import YES, type_lines
 from tests.walks.lan import lan
+from tests.walks.local_cluster import try_the_readme
 from tests.walks.machines import Machine
-from tests.walks.pages import example, walk
+from tests.walks.pages import walk
 from tests.walks.services import end_service, service_manager
 from tests.walks.walking import walking
-
-
-def try_the_readme(here):
-    """Type both cluster examples on a machine that has film.mkv. Each command's terminal is closed after it."""
-    (here.folder / "program.py").write_text(example("local cluster in Python"))
-    with walking({"here": here}) as walker:
-        walker.set_up("here")
-        try:
-            walker.walk(walk("local cluster"))
-            assert not (here.folder / "lab").exists() and not processes_in(here.folder / "lab")
-        finally:
-            walker.run("here", "capsa cluster remove --yes --dir ~/lab")
-        assert filecmp.cmp(here.folder / "film.mkv", here.folder / "copy.mkv", shallow=False)
-        assert type_lines(walker, "here", "python program.py") == "b'Salve!'\n"
-    assert not (here.folder / ".local").exists()
 
 
 @pytest.mark.full

@@ -9,7 +9,7 @@ import pytest
 
 from tests.walks.machines import Machine
 from tests.walks.pages import ROOT, walk
-from tests.walks.test_three_machines import same_tree
+from tests.walks.results import same_tree
 from tests.walks.walking import walking
 
 

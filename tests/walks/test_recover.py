@@ -13,7 +13,7 @@ from tests.walks.households import YES, found_network, type_lines, wait_for_peer
 from tests.walks.lan import lan
 from tests.walks.machines import Machine
 from tests.walks.pages import walk
-from tests.walks.test_three_machines import PHRASE, answers, same_tree, the_phrase
+from tests.walks.results import PHRASE, answers, same_tree, the_phrase
 from tests.walks.walking import walking
 
 pytestmark = pytest.mark.big

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import filecmp
 import re
 import shutil
-import stat
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,18 +13,12 @@ from tests.node.network import noise
 from tests.walks.lan import Lan, lan
 from tests.walks.machines import Machine
 from tests.walks.pages import walk
+from tests.walks.results import answers, same_tree, the_phrase
 from tests.walks.walking import Walker, walking
 
 TUTORIAL = walk("three machines")
-PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
 ASKED = {"init": 2, "unlock": 1, "join": 2, "recover": 2, "resume": 1}
 """Which commands of the walk ask a person, and how often at most; no other does."""
-
-
-def answers(name: str) -> dict[str, str]:
-    """What somebody types when asked for a passphrase."""
-    secret = f"{name} keeps every scroll"
-    return {"New passphrase: ": secret, "New passphrase again: ": secret, "Passphrase of [^\n]*: ": secret}
 
 
 @pytest.fixture
@@ -42,25 +34,6 @@ def belongings(folder: Path) -> None:
     (folder / "photos" / "2024" / "größer 🌊.jpg").write_bytes(noise(70_000))
     (folder / "photos" / "2024" / "latest").symlink_to("größer 🌊.jpg")
     (folder / "photos" / "empty").mkdir()
-
-
-def same_tree(one: Path, other: Path) -> bool:
-    """Whether two folders have the same files, links, bytes, bits and times."""
-    names = sorted(path.relative_to(one) for path in one.rglob("*"))
-    if names != sorted(path.relative_to(other) for path in other.rglob("*")):
-        return False
-    return all(_same(one / name, other / name) for name in names)
-
-
-def _same(one: Path, other: Path) -> bool:
-    mine, theirs = one.lstat(), other.lstat()
-    if mine.st_mode != theirs.st_mode:
-        return False
-    if stat.S_ISLNK(mine.st_mode):
-        return one.readlink() == other.readlink()
-    if stat.S_ISREG(mine.st_mode):
-        return mine.st_mtime_ns == theirs.st_mtime_ns and filecmp.cmp(one, other, shallow=False)
-    return True
 
 
 @pytest.mark.big
@@ -94,11 +67,3 @@ def lose_the_laptop(walker: Walker, folder: Path) -> Path:
     ann.rename(kept)
     shutil.rmtree(kept / ".local")
     return kept
-
-
-def the_phrase(walker: Walker) -> str:
-    """The 24 words that Ann wrote down."""
-    [shown] = [typed.shown for on, line, typed in walker.typed if line.command.startswith("capsa init")]
-    found = PHRASE.search(shown)
-    assert found, shown
-    return " ".join(found[0].split())

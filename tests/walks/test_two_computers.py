@@ -9,7 +9,7 @@ import pytest
 from tests.node.network import noise
 from tests.walks.lan import lan
 from tests.walks.pages import Line, walk
-from tests.walks.test_three_machines import answers, the_phrase
+from tests.walks.results import answers, the_phrase
 from tests.walks.walking import walking
 
 SEA = noise(2_500_000)

@@ -12,7 +12,7 @@ from capsa.faces.cli.commands import unlock
 from capsa.faces.cli.exits import Exit
 from capsa.platform.privacy import make_private
 from capsa.stores.disk import OVERSTRAINED_HINT
-from tests.windows.test_data_directory import open_to_everyone
+from tests.windows.access_lists import open_to_everyone
 
 pytestmark = pytest.mark.steady
 

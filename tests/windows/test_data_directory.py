@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 from pathlib import Path
 
 import pytest
@@ -12,21 +11,12 @@ from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
 from capsa.core.health.diagnosis.home import check_permissions
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import HomeError, HomeInUseError
-from capsa.platform.privacy import is_private, make_private
-from capsa.platform.windows import privacy as windows
+from capsa.platform.privacy import make_private
+from tests.windows.access_lists import open_to_everyone
 
 CONTENTS = HomeContents(
     bytes(32), bytes(32), bytes(ENTROPY_SIZE), bytes(range(ENTROPY_SIZE)), "pc", Credentials((), ())
 )
-DACL_SECURITY_INFORMATION = 4
-
-
-def open_to_everyone(path):
-    descriptor, advapi32 = ctypes.c_void_p(), ctypes.WinDLL("advapi32")
-    parse = advapi32.ConvertStringSecurityDescriptorToSecurityDescriptorW
-    assert parse(f"D:P(A;OICI;FA;;;{windows.current_user()})(A;OICI;FR;;;WD)", 1, ctypes.byref(descriptor), None)
-    assert advapi32.SetFileSecurityW(str(path), DACL_SECURITY_INFORMATION, descriptor)
-    assert not is_private(path)
 
 
 def test_the_default_is_one_folder_in_the_local_application_data(monkeypatch):

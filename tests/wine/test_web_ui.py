@@ -8,7 +8,7 @@ import socket
 import pytest
 
 from tests.browser.conftest import DESKTOP, browser, playwright, press  # noqa: F401
-from tests.browser.test_just_a_disk import PATIENCE_MS, see
+from tests.browser.waiting import PATIENCE_MS, see
 from tests.wine.computer import PATIENCE_S, TESTER
 from tests.wine.folders import describe, fill
 

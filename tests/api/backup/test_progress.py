@@ -3,40 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import time
-from contextlib import contextmanager
 
 import pytest
 
 from capsa.api.backup import progress
-from capsa.api.backup.progress import ProgressNotes, running_backups
+from capsa.api.backup.progress import running_backups
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from tests.api.backup.staged import MB, staged_backup
 from tests.faces.cli.commands.backing import ann, write
 
 __all__ = ["ann"]
-MB = 1_000_000
-
-
-class StagedBackup:
-    """Notes progress as a backup does, by a clock that the test moves."""
-
-    def __init__(self, root, key, now):
-        self.seconds = 0.0
-        self.notes = ProgressNotes(root, key, now, lambda: self.seconds)
-
-    def work(self, seconds, speed):
-        for _ in range(seconds):
-            self.seconds += 1
-            self.notes.advance(speed)
-
-
-@contextmanager
-def staged_backup(root, key="docs", now=lambda: 0.0):
-    (root / "snapshots").mkdir(exist_ok=True)
-    with (root / "snapshots" / lock_of(key)).open("ab") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield StagedBackup(root, key, now)
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from capsa.api.cluster.processes import NodeProcess
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.errors import RefusedError, UsageError
-from tests.faces.cli.demo.test_demo import processes_in
+from tests.faces.cli.demo.leftovers import processes_in
 from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.full

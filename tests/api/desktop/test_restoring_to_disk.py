@@ -7,11 +7,10 @@ import shutil
 import pytest
 
 from capsa.api.desktop.bin_rows import take_back
-from tests.api.schedule import test_resume
-from tests.api.schedule.test_resume import tree
+from tests.api.schedule.lost_computer import house, tree
 
 pytestmark = pytest.mark.full
-house = test_resume.house
+__all__ = ["house"]
 
 
 @pytest.fixture

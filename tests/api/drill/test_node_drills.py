@@ -18,7 +18,7 @@ from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.supervisor import Supervisor
 from capsa.core.schedule import FolderRule
-from tests.api.schedule.test_scheduler import AtOnce
+from tests.api.schedule.stubs import AtOnce
 from tests.node.network import live, secret_of, until, write
 
 

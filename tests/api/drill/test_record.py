@@ -6,7 +6,7 @@ import pytest
 
 from capsa.api.drill.record import change_drills, read_drills, read_proven, write_proven
 from capsa.core.drill import Drill, DrillHistory, Outcome, mark_of
-from tests.core.test_drill import version
+from tests.core.sample_versions import version
 from tests.fuzz.targets.notes import vectors_of
 
 VECTORS = vectors_of("drills")

@@ -24,7 +24,7 @@ from capsa.core.health.verdict import Verdict
 from capsa.errors import UnreachableError, UsageError
 from capsa.net.tls import server_context
 from capsa.net.transports.proxies import Proxy
-from tests.api.schedule.test_scheduler import AtOnce
+from tests.api.schedule.stubs import AtOnce
 from tests.net.certificates import make_certificate
 from tests.node.network import live, until, write
 from tests.webhooks import CHECK, TOPIC, answer, webhooks

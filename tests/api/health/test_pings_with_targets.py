@@ -7,7 +7,7 @@ import pytest
 from capsa.api.health.verdict import assess
 from capsa.core.health.alerts import is_all_well
 from tests.scenarios.household import USB
-from tests.scenarios.test_targets import tell  # noqa: F401 - a fixture
+from tests.scenarios.targets import tell  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.full
 

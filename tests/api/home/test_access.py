@@ -13,7 +13,7 @@ from capsa.api.home.folder import Home
 from capsa.errors import HomeError
 from capsa.platform.privacy import user_name
 from capsa.stores.ownership import make_folder
-from tests.api.home.test_folder import NEW
+from tests.api.home.samples import NEW
 
 NOBODY = 65534
 

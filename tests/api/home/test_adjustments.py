@@ -7,27 +7,14 @@ from unittest.mock import AsyncMock
 import pytest
 
 from capsa import AsyncClient
-from capsa.api.home.adjustments import adjust_node, paused_until
 from capsa.api.home.connection import connect_home
 from capsa.api.members.network import ask_peers
 from capsa.errors import UsageError
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.store.refill import Refiller
+from tests.api.home.adjusting import adjust, complete
 from tests.node.network import live, noise, until, write
-
-
-async def adjust(root, **changes):
-    async with connect_home(root) as connection:
-        await adjust_node(connection, **changes)
-        return await paused_until(connection)
-
-
-async def complete(client):
-    async def lacks_none():
-        return not (await client.status()).underreplicated
-
-    await until(lacks_none)
 
 
 @pytest.mark.gate

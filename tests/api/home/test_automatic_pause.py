@@ -30,7 +30,7 @@ from capsa.node.blocks.sender import BlockSender
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.targets.keeper import TargetKeeper
-from tests.api.home.test_adjustments import adjust, complete
+from tests.api.home.adjusting import adjust, complete
 from tests.machines import METERED, Laptop, battery, write_supplies
 from tests.node.network import live, noise, until, write
 

@@ -14,18 +14,15 @@ from typing import Any
 
 import pytest
 
-from capsa.api.home.folder import Credentials, Home, HomeContents
-from capsa.core.ids import NetworkId, to_base32
+from capsa.api.home.folder import Home
+from capsa.core.ids import to_base32
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import Hardness, SealedKeystore
 from capsa.errors import CapsaError, HomeError, HomeInUseError, LockedError, RefusedError
 from capsa.platform.durable_files import sync_file
 from capsa.stores.disk import SystemDisk
+from tests.api.home.samples import NEW
 from tests.homes import owner_keys
-
-NEW = HomeContents(
-    NetworkId(b"n" * 32), b"s" * 32, b"e" * 32, b"d" * 32, "ann", Credentials((b"founding",), ("tcp://a:1",))
-)
 
 
 def test_a_home_opens_as_it_was_made(tmp_path: Path) -> None:

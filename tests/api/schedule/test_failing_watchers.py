@@ -22,7 +22,7 @@ from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Level
 from capsa.core.schedule import DAY, FolderRule, Run
 from capsa.testing.world.loop import run
-from tests.api.schedule.test_scheduler import HOUR, AtOnce, Folders, Wall
+from tests.api.schedule.stubs import HOUR, AtOnce, Folders, Wall
 
 LIMIT = "too many folders to watch"
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from collections.abc import Callable
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 import pytest
 from msgspec.structs import replace
@@ -14,44 +12,10 @@ from msgspec.structs import replace
 from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.status import RECORDS_FILE, KeptRecords, read_records, request_run, write_records
 from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
-from capsa.runtime import Lane
 from capsa.testing.world.loop import run
+from tests.api.schedule.stubs import HOUR, AtOnce, Folders, Wall
 
 PHOTOS = FolderRule("/photos", "photos")
-HOUR = 3600.0
-P = ParamSpec("P")
-R = TypeVar("R")
-
-
-class Wall:
-    """A wall clock that goes with the loop's, and can be set."""
-
-    def __init__(self) -> None:
-        self.ahead = 1_800_000_000.0
-
-    def now(self) -> float:
-        return self.ahead + asyncio.get_running_loop().time()
-
-
-class AtOnce:
-    """Workers without threads."""
-
-    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return fn(*args, **kwargs)
-
-
-class Folders:
-    """Tells when runs began, by the wall clock, and how they end."""
-
-    def __init__(self, wall: Wall, end: Callable[[], Run] = lambda: Run(1)) -> None:
-        self.wall = wall
-        self.end = end
-        self.runs: list[float] = []
-
-    async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
-        self.runs.append(self.wall.now())
-        await asyncio.sleep(1)
-        return self.end()
 
 
 async def let_run(root: Path, folders: Folders, seconds: float) -> None:

@@ -9,7 +9,6 @@ import struct
 import subprocess
 import sys
 import zlib
-from pathlib import Path
 
 import pytest
 from PIL import ExifTags, Image, ImageCms, ImageOps
@@ -17,10 +16,10 @@ from PIL import ExifTags, Image, ImageCms, ImageOps
 from capsa.api.thumbnails.renderer import Renderer
 from capsa.core.thumbnails.pictures import check_thumbnail
 from capsa.errors import BusyError, UnreachableError
+from tests.api.thumbnails.samples import HEIC
 from tests.photos import UPRIGHT, colour_of, colours_of, opened, photo, quarters, saved
 
 pytestmark = pytest.mark.steady
-HEIC = Path(__file__).with_name("turned.heic").read_bytes()
 
 
 @pytest.fixture

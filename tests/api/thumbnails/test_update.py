@@ -26,7 +26,7 @@ from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.core.thumbnails.references import attach
 from capsa.errors import BusyError, NoSpaceError, NotFoundError, UnreachableError
 from tests.api.household import household
-from tests.api.thumbnails.test_renderer import HEIC
+from tests.api.thumbnails.samples import HEIC
 from tests.photos import colour_of, photo
 
 pytestmark = pytest.mark.steady

@@ -19,7 +19,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.control import commands as c
 from capsa.core.files.names import NotStoredError
 from capsa.core.files.restore_paths import Selection
-from capsa.errors import NotFoundError, SurpriseError
+from capsa.errors import SurpriseError
 from tests.node.liar import lying
 from tests.node.network import SMALL, Client, job_of, live, noise, until, write
 
@@ -145,7 +145,7 @@ async def test_a_key_of_more_versions_than_one_head_takes(tmp_path: Path, monkey
             "none": (0, 0),
             "c": (1, 50),
         }
-        assert [type(one.error) for one in outcomes if one.error] == [NotFoundError]
+        assert [type(one.error) for one in outcomes if one.error] == [NotStoredError]
         assert await keys_of(ann) == []
 
 

@@ -14,18 +14,17 @@ import pytest
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.encode.upload import Upload
 from capsa.client.scan.jobs import Stored
-from capsa.core.claims import ClaimPart, make_receipt
 from capsa.core.control.commands import Keep, Kept
 from capsa.core.files.pages import Shape
-from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
-from capsa.core.messages import Claim, Claimed, Message, Put, PutDone
-from capsa.errors import NotFoundError
+from capsa.core.ids import Buffer, ClaimId, block_id
+from capsa.core.messages import Message, Put
 from capsa.net.base import Transport
 from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Session
 from capsa.node.control import puts
+from tests.client.encode.counting import Counting
 from tests.node.liar import lying
-from tests.node.network import Client, Network, job_of, live, noise, until, write
+from tests.node.network import Client, job_of, live, noise, until, write
 from tests.node.wires import Meter
 
 THIN = Shape(chunk_size=1024, fanout=1024, inline_max=256)
@@ -50,29 +49,6 @@ async def interrupted(client: Client, path: Path, key: str, *, after: int) -> No
     task = asyncio.create_task(put())
     await asyncio.wait([task])
     assert task.cancelled()
-
-
-class Counting:
-    """A holder that keeps its word in memory, and counts how often each block was sent to it."""
-
-    def __init__(self, network: Network, name: str) -> None:
-        self._device = network.device(name)
-        self._network = network.home(name).network
-        self.times: Counter[BlockId] = Counter()
-        self.claims: Counter[ClaimId] = Counter()
-
-    def __call__(self, session: Session, message: Message, payload: memoryview) -> Answer:
-        if isinstance(message, Put):
-            self.times.update(BlockId(block) for block in message.ids)
-            return PutDone(), ()
-        if isinstance(message, Claim):
-            part = ClaimPart.parse(message.part, self._network)
-            asked = [part.blocks[index][0] for index in message.indexes]
-            self.claims.update({item.claim: len(item.ids) for item in part.items})
-            held = [block for block in asked if block in self.times]
-            receipt = make_receipt(self._device, self._network, part.digest, held, message.nonce)
-            return Claimed(receipt, tuple(i for i in message.indexes if part.blocks[i][0] not in self.times)), ()
-        raise NotFoundError("It is not here.")
 
 
 @pytest.mark.full

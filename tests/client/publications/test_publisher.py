@@ -22,7 +22,7 @@ from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.publications import Folder, Mark, Published, combine
 from capsa.core.snapshots.listing import LISTING, ListingWriter, pages_of
 from capsa.errors import FormatError, NotFoundError, UnreachableError, UsageError
-from tests.client.snapshots.test_maker import Notes
+from tests.client.snapshots.archives import Notes
 from tests.node.network import Client, Network, job_of, live, noise, until, write
 
 

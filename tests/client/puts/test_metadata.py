@@ -16,7 +16,7 @@ from capsa.client.gets.restore import Restorer
 from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.client.scan.walk import walk
 from capsa.core.files.restore_paths import Selection
-from tests.client.commit.test_repeats import LONG_AGO_NS, Folder, Later, put
+from tests.client.commit.folders import LONG_AGO_NS, Folder, Later, put
 from tests.node.network import SMALL, Client, live, noise
 from tests.variants import few
 

@@ -18,9 +18,9 @@ from capsa.core.catalog.markers import Marker
 from capsa.errors import IncompleteError
 from capsa.runtime import loop_time
 from capsa.testing.world.sources import START
-from tests.client.snapshots.test_rewind import FURTHER, NOTE, Story, story
-from tests.scenarios.test_outcomes import drive_of, with_bob
-from tests.scenarios.test_programs import pieces_of
+from tests.client.snapshots.theft import FURTHER, NOTE, Story, story
+from tests.scenarios.programs import pieces_of
+from tests.scenarios.writes import drive_of, with_bob
 
 pytestmark = pytest.mark.gate
 KEPT = {"docs/note", "docs/thesis"}

@@ -22,7 +22,7 @@ from capsa.core.control.commands import PublishHead
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError, UnreachableError
-from tests.client.snapshots.test_maker import Archive, archive
+from tests.client.snapshots.archives import Archive, archive
 from tests.node.network import job_of, noise, write
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.listings.snapshots import open_snapshots
-from tests.client.snapshots.test_maker import archive
+from tests.client.snapshots.archives import archive
 
 
 @pytest.mark.gate

@@ -11,7 +11,8 @@ from capsa.core.files.attributes import with_name
 from capsa.core.files.long_keys import shorten
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import RefusedError
-from tests.core.files.test_attributes import PLAIN, VECTORS, version
+from tests.core.catalog.samples import version
+from tests.core.files.sample_attributes import PLAIN, VECTORS
 
 ANCHOR = "top/" + "/".join(["d" * 238] * 4)
 REST = "e/" + "f" * 100

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import json
-import struct
-from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -27,19 +24,8 @@ from capsa.core.files.attributes import (
 )
 from capsa.errors import FormatError
 from tests.core.catalog.samples import version
+from tests.core.files.sample_attributes import PLAIN, VECTORS, acl
 
-VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "attributes.json").read_text())
-NOBODY = 0xFFFFFFFF
-
-
-def acl(group, mask, others, *, users=(), groups=()):
-    """Return an ACL in the layout of Linux; `users` and `groups` are pairs of a number and its permissions."""
-    entries = [(1, 6, NOBODY), *((2, bits, one) for one, bits in users), (4, group, NOBODY)]
-    entries += [*((8, bits, one) for one, bits in groups), (16, mask, NOBODY), (32, others, NOBODY)]
-    return struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
-
-
-PLAIN = Attributes(0o644, Account(1000, "ann"), Account(100, "users"))
 EXTENDED = ((ACCESS_ACL, acl(0, 6, 0, users=[(1001, 6)])), (b"user.tags", b"tax"))
 RICH = replace(PLAIN, mode=0o4660, rare=Extras(7, True, (1, 3), EXTENDED, (b"user.big",), (Account(1001, "ben"),)))
 

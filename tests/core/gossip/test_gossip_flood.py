@@ -9,7 +9,7 @@ from capsa.core.gossip.sync import Gossip
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import invite
 from capsa.core.signatures import encode_signed
-from tests.core.gossip.test_sync import FOUNDING, GUEST, GUEST_OUT, MEMBERSHIP, NETWORK, seed
+from tests.core.gossip.cast import FOUNDING, GUEST, GUEST_OUT, MEMBERSHIP, NETWORK, seed
 
 
 def test_the_founder_puts_out_who_floods_the_network(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,7 +17,7 @@ from capsa.core.gossip.sync import Gossip
 from capsa.core.members.roster import Roster
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed
-from tests.core.gossip.test_sync import THINGS, contents, full_node, node, over_the_wire
+from tests.core.gossip.cast import THINGS, contents, full_node, node, over_the_wire
 from tests.variants import some
 
 ROUNDS_MAX = 100

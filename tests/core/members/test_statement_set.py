@@ -18,7 +18,7 @@ from capsa.core.members.statements import certify, digest, invite
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed
 from tests.core.cast import Cast
-from tests.core.gossip.test_sync import (
+from tests.core.gossip.cast import (
     FOUNDER_DEVICE,
     GUEST,
     GUEST_DEVICE,

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
-from pathlib import Path
-from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from capsa.core.encoding import encode
 from capsa.core.ids import NetworkId, OwnerId
-from capsa.core.keys import DeviceKey, Ed25519Key
 from capsa.core.members.statements import (
     COPIES_MAX,
     KEEPS_MAX,
@@ -43,25 +39,19 @@ from capsa.core.members.statements import (
 )
 from capsa.core.signatures import Signed, decode_signed, encode_signed, sign
 from capsa.errors import FormatError, IntegrityError, SignatureError, UsageError
+from tests.core.members.samples import (
+    FOUNDER,
+    FOUNDER_DEVICE,
+    JOINER,
+    JOINER_DEVICE,
+    NETWORK,
+    ONE_TIME,
+    RECORD,
+    VECTORS,
+)
 
-VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "statements.json").read_text("utf-8"))
-SEEDS = {name: bytes.fromhex(seed) for name, seed in VECTORS["seeds"].items()}
-NETWORK = NetworkId(bytes.fromhex(VECTORS["network"]))
-FOUNDER, JOINER, ONE_TIME = (Ed25519Key(SEEDS[name]) for name in ("founder", "joiner", "one_time"))
-FOUNDER_DEVICE, JOINER_DEVICE = (DeviceKey(SEEDS[name]) for name in ("founder_device", "joiner_device"))
 GOOD = {name: bytes.fromhex(vector["signed"]) for name, vector in VECTORS["statements"].items()}
 T = 1_800_000_000
-
-RECORD = NodeRecord(
-    owner=JOINER.public,
-    addresses=("tcp://192.0.2.7:4747", "tcp://[2001:db8::1]:4747"),
-    capacity=200_000_000_000,
-    free=150_000_000_000,
-    zone="attic",
-    full=False,
-    incarnation=5,
-    name="laptop",
-)
 
 
 def named(name: str) -> bytes:

@@ -17,7 +17,7 @@ from capsa.core.members.succession import objection
 from capsa.core.messages import Sync
 from capsa.core.signatures import Signed, encode_signed
 from tests.core.cast import NOW, Cast
-from tests.core.gossip.test_sync import contents, exchange
+from tests.core.gossip.cast import contents, exchange
 from tests.variants import some
 
 

@@ -12,7 +12,7 @@ from capsa.core.members.statements import AwayRecord, record
 from capsa.core.peers.absences import ABSENCE_SECONDS_MAX, MARGIN_SECONDS, away_until, check_absence, is_back
 from capsa.core.signatures import encode_signed
 from capsa.errors import UsageError
-from tests.core.members.test_statements import JOINER_DEVICE, NETWORK, RECORD
+from tests.core.members.samples import JOINER_DEVICE, NETWORK, RECORD
 
 NOW = 1_800_000_000
 DAY = 86400

@@ -16,7 +16,7 @@ from capsa.core.snapshots.record import InheritedRecord, RepackedRecord, Snapsho
 from capsa.core.snapshots.runs import RunMark
 from capsa.errors import FormatError
 from tests.core.catalog.samples import version
-from tests.core.snapshots.test_listing import Listings
+from tests.core.snapshots.listings import Listings
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "snapshots.json").read_text())
 

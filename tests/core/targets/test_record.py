@@ -15,12 +15,9 @@ from capsa.core.control.targets import TargetAddress, TargetLine
 from capsa.core.targets.record import RecordedTarget, TargetsRecord, advise_on_target, find_other_targets
 from capsa.core.text.advice import plain_advice
 from capsa.errors import FormatError
+from tests.core.targets.samples import BUCKET, HERE, LOST, OTHER, RECORD, USB
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "target_records.json").read_text())
-HERE, LOST, OTHER = (bytes([number]) * 32 for number in (1, 2, 3))
-USB = RecordedTarget("0123456789abcdef", "USB", "/media/my usb")
-BUCKET = RecordedTarget("fedcba9876543210", "cloud", "s3://backups/ann", "https://s3.example.net", "eu")
-RECORD = TargetsRecord(1, HERE, 1_797_000_000, (USB, BUCKET), (mark_of(LOST, USB.id),))
 
 
 def test_a_record_has_a_frozen_form_and_may_grow():

@@ -10,7 +10,7 @@ import pytest
 from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.wire.envelope import Codec
 from capsa.errors import ProtocolError
-from tests.core.wire.test_envelope import body
+from tests.core.wire.samples import body
 from tests.fuzz.targets.notes import vectors_of
 
 CODEC = Codec(COMMAND_MESSAGES)

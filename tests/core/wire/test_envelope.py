@@ -13,17 +13,14 @@ from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Message, Ping, Pong
 from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
-from capsa.core.wire.envelope import Codec, Envelope, Type, parse_envelope
+from capsa.core.wire.envelope import Codec, parse_envelope
 from capsa.errors import ProtocolError, UnknownKindError
+from tests.core.wire.samples import body
 from tests.fuzz.targets.wire import sample
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "envelope.json").read_text())
 MESSAGES = (*PEER_MESSAGES, *RELAY_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES)
 CODEC = Codec(MESSAGES)
-
-
-def body(code: int, data: bytes) -> Envelope:
-    return Envelope(Type.REQUEST, code, 0, memoryview(data), memoryview(b""))
 
 
 @pytest.mark.parametrize("vector", VECTORS["messages"], ids=lambda vector: vector["kind"])

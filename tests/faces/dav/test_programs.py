@@ -6,31 +6,17 @@ import pytest
 
 from tests.faces.cli.inprocess import run_well
 from tests.faces.dav.conftest import ALL, Drive, patch
+from tests.faces.dav.programs import FINDER, as_word, copy_as_finder
 from tests.node.network import noise
 
 pytestmark = pytest.mark.steady
 
-FINDER = b"""<?xml version="1.0" encoding="utf-8"?><D:propfind xmlns:D="DAV:"><D:prop><D:getlastmodified/>
-<D:getcontentlength/><D:creationdate/><D:resourcetype/><D:quota-available-bytes/>
-<A:appledoubleheader xmlns:A="http://www.apple.com/webdav_fs/props/"/></D:prop></D:propfind>"""
 TIMES = patch(
     "<Z:Win32CreationTime>Mon, 04 Jan 2021 10:00:00 GMT</Z:Win32CreationTime>",
     "<Z:Win32LastAccessTime>Tue, 05 Jan 2021 10:00:00 GMT</Z:Win32LastAccessTime>",
     "<Z:Win32LastModifiedTime>Sun, 03 Jan 2021 10:00:00 GMT</Z:Win32LastModifiedTime>",
     "<Z:Win32FileAttributes>00000020</Z:Win32FileAttributes>",
 )
-
-
-def copy_as_finder(drive, name, data):
-    drive(404, "PROPFIND", name, FINDER, depth="0")
-    drive(201, "PUT", name, b"")
-    drive.unlock(name, drive.lock(200, name, depth="0", timeout="Second-600"))
-    held = drive.lock(200, name, depth="0", timeout="Second-600")
-    assert drive.read(name) == b""
-    drive(204, "PUT", name, iter([data[:9], data[9:]]), x_expected_entity_length=str(len(data)), **held)
-    drive(200, "LOCK", name, timeout="Second-600", **held)
-    drive.unlock(name, held)
-    assert [one["getcontentlength"] for one in drive.found(name, "0", FINDER).values()] == [str(len(data))]
 
 
 def test_finder_connects_and_copies_a_folder(drive):
@@ -86,14 +72,6 @@ def test_a_lock_reserves_a_new_name_by_an_empty_file_that_the_content_replaces(d
 def by_replacing(drive, data):
     drive(201, "PUT", "doc.txt.a8Xk2f", data)
     drive.move(204, "doc.txt.a8Xk2f", "doc.txt")
-
-
-def as_word(drive, data):
-    drive(201, "PUT", "~WRD0000.tmp", data)
-    drive.move(201, "doc.txt", "~WRL0001.tmp", overwrite="F")
-    drive(404, "GET", "doc.txt")
-    drive.move(201, "~WRD0000.tmp", "doc.txt", overwrite="F")
-    drive(204, "DELETE", "~WRL0001.tmp")
 
 
 def as_keepass(drive, data):

@@ -13,7 +13,7 @@ from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.dav.conftest import ALL, LOCK, Drive, patch, up
-from tests.faces.s3.test_troubles import meet
+from tests.faces.s3.meeting import meet
 
 pytestmark = pytest.mark.steady
 

@@ -11,7 +11,7 @@ import pytest
 from tests.faces.cli.inprocess import run_well
 from tests.faces.http.conftest import Site
 from tests.faces.s3.conftest import MIB, Bucket, Program, answer_of, code_of, refused
-from tests.faces.s3.test_multipart import Upload
+from tests.faces.s3.uploads import Upload
 
 pytestmark = pytest.mark.steady
 

@@ -11,24 +11,10 @@ from boto3.s3.transfer import TransferConfig
 
 from tests.faces.cli.inprocess import run_well
 from tests.faces.s3.conftest import MIB, answer_of, code_of, refused
+from tests.faces.s3.uploads import FIRST, Upload
 from tests.node.network import noise
 
 pytestmark = pytest.mark.steady
-
-FIRST = noise(5 * MIB + 7, "first")
-
-
-class Upload:
-    def __init__(self, bucket, key="k", **options):
-        self.bucket, self.etags = bucket, {}
-        self.named = {"Key": key, "UploadId": bucket.create_multipart_upload(Key=key, **options)["UploadId"]}
-
-    def send(self, number, data):
-        self.etags[number] = self.bucket.upload_part(**self.named, PartNumber=number, Body=data)["ETag"]
-
-    def complete(self, *numbers, **options):
-        parts = [{"PartNumber": number, "ETag": self.etags[number]} for number in numbers or sorted(self.etags)]
-        return self.bucket.complete_multipart_upload(**self.named, MultipartUpload={"Parts": parts}, **options)
 
 
 def test_parts_may_come_twice_and_in_any_order_and_the_etag_counts_them(program, bucket, tmp_path):

@@ -10,14 +10,10 @@ import capsa
 from capsa.api.web.endpoint import saved_address
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.s3.conftest import ALL, Bucket, Program, refused, up
-from tests.faces.s3.test_multipart import FIRST, Upload
-from tests.releases.capsas import until
+from tests.faces.s3.meeting import meet
+from tests.faces.s3.uploads import FIRST, Upload
 
 pytestmark = pytest.mark.steady
-
-
-def meet(home):
-    until(lambda: [one["state"] for one in run_well(home, "peers").last["nodes"]] == ["alive"] * 2, "the other node")
 
 
 def test_what_succeeded_outlives_the_computer_and_nothing_succeeds_alone(tmp_path):

@@ -39,8 +39,8 @@ from capsa.errors import CapsaError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, later, longer, removal, version
 from tests.core.genuine import CLAIMS, IDS, KEYS
-from tests.core.targets.test_record import RECORD as USED
-from tests.core.test_backups import RECORD
+from tests.core.sample_backups import RECORD
+from tests.core.targets.samples import RECORD as USED
 from tests.fuzz.mutations import odd_fields
 from tests.fuzz.target import Target
 

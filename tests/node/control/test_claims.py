@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.claims import ClaimItem, ClaimPart, make_part, make_release
+from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.control.claims import (
     Adopt,
     BatchClaims,
@@ -17,11 +17,12 @@ from capsa.core.control.claims import (
     Whereabouts,
     WhereaboutsReply,
 )
-from capsa.core.control.commands import Committed, Copies, CopiesReply, Done, EndClaims
+from capsa.core.control.commands import Committed, Copies, CopiesReply
 from capsa.core.control.status import Transfers, TransfersReply
 from capsa.core.ids import BlockId, ClaimId
 from tests.homes import owner_keys
-from tests.node.copies.test_offload import offload, restart, timed
+from tests.node.control.releasing import release
+from tests.node.copies.offloading import offload, restart, timed
 from tests.node.liar import lying
 from tests.node.network import Client, Network, job_of, live, noise, until, write
 
@@ -59,12 +60,6 @@ def claim_again(network: Network, name: str, covered: Iterable[list[tuple[BlockI
         for number, blocks in enumerate(covered)
     ]
     return make_part(owner_keys(home).signing, home.network, home.node, 0, items)
-
-
-async def release(network: Network, client: Client, name: str, claims: Sequence[ClaimId]) -> None:
-    home = network.home(name)
-    note = make_release(owner_keys(home).signing, home.network, claims)
-    await client.link.ask(EndClaims(note.signed), Done)
 
 
 async def claims_of(client: Client, *keys: str) -> list[ClaimId]:

@@ -12,7 +12,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.messages import Claim, GivenUp, Message, Pong
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from tests.client.encode.test_upload import Counting
+from tests.client.encode.counting import Counting
 from tests.node.liar import Liar, lying
 from tests.node.network import live, noise, until, write
 

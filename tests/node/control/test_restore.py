@@ -13,7 +13,7 @@ from capsa.client.gets.restore import Restorer
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import Get
-from tests.node.copies.test_liars import GETS, KeepsNothing
+from tests.node.copies.false_holder import GETS, KeepsNothing
 from tests.node.liar import lying
 from tests.node.network import SMALL, live, noise, write
 

@@ -14,7 +14,7 @@ from capsa.core.control.commands import Done, EndClaims
 from capsa.core.messages import Claim, Message, Put
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from tests.client.encode.test_upload import Counting
+from tests.client.encode.counting import Counting
 from tests.homes import owner_keys
 from tests.node.liar import Liar, lying
 from tests.node.network import FAST, SILENT_SECONDS, Client, job_of, live, noise, until, write

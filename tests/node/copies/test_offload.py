@@ -9,35 +9,14 @@ import pytest
 
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.verification import find_holdings
-from capsa.client.needs.offload import FileOffloader, Offloaded
-from capsa.core.ids import NodeId
 from capsa.core.messages import GivenUp, Pong
 from capsa.errors import RefusedError, UnreachableError
 from capsa.node.copies.survey import Survey
-from capsa.node.settings import Timing
+from tests.node.copies.offloading import PAGE_SIZE, offload, restart, timed
 from tests.node.liar import lying
-from tests.node.network import FAST, PATIENCE_SECONDS, SMALL, Client, Network, live, noise, until, write
+from tests.node.network import PATIENCE_SECONDS, SMALL, live, noise, until, write
 
-PAGE_SIZE = 2_000
-"""Above the pages of these small trees, and below their chunks."""
 FILM = noise(60_000)
-
-
-async def offload(client: Client, home: NodeId, *keys: str, undo: bool = False) -> list[Offloaded]:
-    contents = await client.files.catalog.contents()
-    offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
-    return [one async for one in offloader.offload(keys)]
-
-
-def timed(**seconds: float) -> Timing:
-    return Timing(**{name: getattr(FAST, name) for name in FAST.__struct_fields__} | seconds)
-
-
-async def restart(network: Network, name: str) -> None:
-    """Let a node know how large pages are here."""
-    await network.down(name)
-    await network.up(name, page_size=PAGE_SIZE)
-    await network.acquainted(*network.running)
 
 
 @pytest.mark.gate

@@ -31,9 +31,9 @@ from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.copies.inheritance import Inheritance
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.verify import VerifyingStore
-from tests.node.control.test_claims import release
-from tests.node.copies.test_liars import KeepsNothing, gone
-from tests.node.copies.test_offload import timed
+from tests.node.control.releasing import release
+from tests.node.copies.false_holder import KeepsNothing, gone
+from tests.node.copies.offloading import timed
 from tests.node.liar import lying
 from tests.node.network import PATIENCE_SECONDS, live, noise, until
 from tests.node.packs import claim_of, claims_of, commit, part_on

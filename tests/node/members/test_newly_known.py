@@ -13,7 +13,7 @@ from capsa.core.signatures import encode_signed
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.peers import links
-from tests.client.encode.test_upload import Counting
+from tests.client.encode.counting import Counting
 from tests.node.liar import Liar, lying
 from tests.node.network import PATIENCE_SECONDS, ROOMY, live, noise, write
 

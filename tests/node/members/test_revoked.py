@@ -18,7 +18,7 @@ from capsa.core.members.revocation import plan_revocation
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import CapsaError
 from tests.node.liar import lying
-from tests.node.members.test_rotation import all_have, change
+from tests.node.members.rotating import all_have, change
 from tests.node.network import FAST, Client, Network, live, noise, secret_of, until, write
 
 NEXT = DeviceKey(secret_of("the thief's own device"))

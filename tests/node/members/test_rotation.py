@@ -9,11 +9,10 @@ import pytest
 
 from capsa.api.home.folder import Credentials
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.members import publish, read_statements
+from capsa.client.members import publish
 from capsa.core.encoding import encode
 from capsa.core.ids import to_base32
 from capsa.core.members import statements as st
-from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import (
     ChangeSecret,
     GetSecrets,
@@ -22,7 +21,6 @@ from capsa.core.members.secrets import (
     Secrets,
     change_secret,
     commit,
-    order_secrets,
 )
 from capsa.core.messages import Ping, Pong
 from capsa.core.signatures import decode_signed, encode_signed
@@ -31,30 +29,11 @@ from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.state.tables import State
 from capsa.stores.disk import SystemDisk
 from tests.node.liar import lying
-from tests.node.network import PATIENCE_SECONDS, Client, Network, live, secret_of, until
+from tests.node.members.rotating import all_have, change, newest
+from tests.node.network import PATIENCE_SECONDS, Network, live, secret_of, until
 from tests.node.stubs import members_of, stub_context
 
 FIRST = secret_of("network")
-
-
-async def change(network: Network, name: str, secret: str, *, number: int = 0) -> SecretChanged:
-    """Give the network a new secret, as `capsa rotate` does."""
-    home = network.home(name)
-    async with network.client(name) as client:
-        statements = {st.digest(one): one for one in await read_statements(client.link)}
-        roster = Roster.evaluate(home.network, statements.values())
-        newest = order_secrets(statements.values(), roster, statements.__contains__).newest
-        before = (await client.link.ask(ChangeSecret(), SecretChanged)).secret
-        after = tuple(name for name, one in statements.items() if one.kind == st.KIND_REVOCATION)
-        said = SecretChange(
-            number or newest[0] + 1,
-            commit(home.network, secret_of(secret)),
-            commit(home.network, before),
-            int(time.time()),
-            after,
-        )
-        signed = change_secret(network.owner(name).signing, home.network, said)
-        return await client.link.ask(ChangeSecret(encode_signed(signed), secret_of(secret)), SecretChanged)
 
 
 async def finish(network: Network, name: str) -> SecretChanged:
@@ -66,21 +45,6 @@ async def finish(network: Network, name: str) -> SecretChanged:
         said = SecretChange(reply.number, commitment, commitment, int(time.time()), final=True)
         signed = change_secret(network.owner(name).signing, home.network, said)
         return await client.link.ask(ChangeSecret(encode_signed(signed)), SecretChanged)
-
-
-async def newest(client: Client) -> bytes:
-    return (await client.link.ask(ChangeSecret(), SecretChanged)).secret
-
-
-async def all_have(network: Network, secret: str, *names: str) -> None:
-    """Wait until the nodes of these have a secret as their newest."""
-    for name in names:
-        async with network.client(name) as client:
-
-            async def has(client: Client = client) -> bool:
-                return await newest(client) == secret_of(secret)
-
-            await until(has)
 
 
 @pytest.mark.gate

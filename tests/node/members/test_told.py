@@ -10,7 +10,7 @@ from capsa.core.messages import Message, Sync
 from capsa.errors import BusyError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from tests.client.encode.test_upload import Counting
+from tests.client.encode.counting import Counting
 from tests.node.liar import Liar, lying
 from tests.node.network import live, noise, write
 

@@ -11,7 +11,7 @@ from capsa.core.members.statements import revoke
 from capsa.errors import NotMemberError
 from tests.node.liar import lying
 from tests.node.network import live
-from tests.node.store.test_owner_limits import claim_of, missing, part_of, put
+from tests.node.store.claiming import claim_of, missing, part_of, put
 
 
 @pytest.mark.gate

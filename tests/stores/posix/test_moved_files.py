@@ -9,7 +9,7 @@ import pytest
 from capsa.errors import DiskError
 from capsa.stores.disk import SystemDisk
 from capsa.testing.store_cast import ids_of, running
-from tests.stores.test_lost_files import BOTH, NEW, fill, keep, store_on
+from tests.stores.filling import BOTH, NEW, fill, keep, store_on
 
 
 @pytest.mark.parametrize("name", ["store", "store/segments", "store/index.db", "store/index.db-wal"])

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import errno
-import os
 from types import SimpleNamespace
 
 import pytest
 
 from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, VERSION, Descriptor
-from capsa.platform.durable_files import read_at
 from capsa.stores.bucket.base import BucketError, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import read_descriptor
@@ -18,20 +15,9 @@ from capsa.stores.targets.directory import DirectoryBucket
 from capsa.testing.world.places import SimDrive, address_of
 from capsa.testing.world.sources import SeededEntropy
 from capsa.testing.world.world import simulate
+from tests.stores.targets.read_errors import fail_reads
 
 OBJECT = "capsa-target/id/object"
-
-
-def fail_reads(monkeypatch, fails):
-    """Let those reads of a target's files fail for which `fails(status, start, stop)` holds."""
-
-    def read(descriptor, offset, size):
-        if fails(os.fstat(descriptor), offset, offset + size):
-            raise OSError(errno.EIO, os.strerror(errno.EIO))
-        return read_at(descriptor, offset, size)
-
-    monkeypatch.setattr("capsa.stores.targets.directory.read_at", read)
-    monkeypatch.setattr("capsa.stores.targets.directory.read_from_drive", read)
 
 
 async def filled(place):

@@ -11,33 +11,17 @@ from operator import itemgetter
 import pytest
 
 import capsa
-from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import note_given
 from capsa.api.runtime import SystemClock
-from capsa.api.schedule.run import run_once
-from capsa.api.schedule.status import read_records
 from capsa.client.scan import mounts
-from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.errors import RefusedError, UsageError
 from capsa.platform.machine.mounts import read_mounts
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
+from tests.faces.cli.commands.nights import MANY, night
 from tests.faces.cli.inprocess import run
 
 __all__ = ["ann"]
-MANY = {f"many/{number}": str(number) for number in range(40)}
-
-
-def night(ann, quiet_s=0.0, **more):
-    """Run the one schedule as the node does."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("capsa.api.schedule.run.watch_node", connect_home)  # none runs
-        patch.setenv("HOME", str(ann.folder))
-        for name, value in more.items():
-            patch.setenv(name, value)
-        [rule] = read_settings(ann.home).scheduled
-        history = read_records(ann.home).folders.get(rule.key, FolderHistory())
-        return asyncio.run(run_once(RunOrder(str(ann.home), rule, history, quiet_s, snapshot=True)))
 
 
 @pytest.mark.gate

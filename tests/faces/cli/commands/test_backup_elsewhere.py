@@ -20,7 +20,7 @@ from capsa.client.scan import mounts
 from capsa.core.files.attributes import ACCESS_ACL
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.platform.machine.mounts import read_mounts
-from tests.core.files.test_attributes import acl
+from tests.core.files.sample_attributes import acl
 from tests.faces.cli.commands.backing import on_opening, read, write
 from tests.faces.cli.commands.moving import COMPUTERS, moving
 

@@ -14,8 +14,8 @@ import pytest
 import capsa
 from capsa.client.scan.sources import Fingerprint
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
-from tests.faces.cli.commands.test_backup import night
-from tests.faces.cli.commands.test_backup_changes import reasons
+from tests.faces.cli.commands.changing import reasons
+from tests.faces.cli.commands.nights import night
 from tests.restores.oracle import describe
 from tests.walks.pages import example
 

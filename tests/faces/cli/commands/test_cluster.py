@@ -14,7 +14,7 @@ import pytest
 from capsa.api.cluster.control import Cluster
 from capsa.api.home.create import run_in_thread
 from capsa.faces.cli import main
-from tests.faces.cli.demo.test_demo import processes_in
+from tests.faces.cli.demo.leftovers import processes_in
 
 CLUSTER = [sys.executable, "-m", "capsa", "cluster"]
 

@@ -9,7 +9,6 @@ import re
 import select
 import shlex
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -17,36 +16,11 @@ import pytest
 from capsa.faces.cli import main
 from capsa.faces.cli.commands import SUMMARIES
 from capsa.faces.cli.manual.syntax import Takes, arguments_of, takes
+from tests.faces.cli.commands.completions import EVIL, KEYS, stub_source
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start
 
 SHELLS = ("bash", "zsh", "fish")
-EVIL = "evil $(touch pwned)`touch pwned`"
-KEYS = (
-    EVIL,
-    'it\'s "quoted";touch pwned&|\\$HOME',
-    "colon:and=equals sign",
-    "photos/",
-    "tilde ~ and *",
-    "über/",
-    "zebra",
-    "exclaim!! it",
-)
-_STUB = """#!{python} -IS
-import json, sys
-words = sys.argv[1:]
-asked = [word for word in words if word.startswith("--keys=")]
-if asked:
-    typed = asked[0].removeprefix("--keys=")
-    print(*[key for key in {keys!r} if key.startswith(typed)], sep="\\n")
-else:
-    open({typed!r}, "w").write(json.dumps(words))
-"""
-
-
-def stub_source(typed: Path) -> str:
-    """A program that knows `KEYS`, and notes in a file with what else it was run."""
-    return _STUB.format(python=sys.executable, keys=KEYS, typed=str(typed))
 
 
 @pytest.fixture

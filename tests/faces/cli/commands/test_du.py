@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.faces.cli.commands.test_find import take
+from tests.faces.cli.commands.snapshots import take
 from tests.faces.cli.inprocess import Capsa
 
 

@@ -8,9 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.connection import connect_home
-from capsa.api.keystore.unlock import unlock_with
-from capsa.api.snapshots.create import make_snapshot
+from tests.faces.cli.commands.snapshots import take
 from tests.faces.cli.inprocess import Capsa, run
 
 
@@ -19,12 +17,6 @@ def store(capsa: Capsa, folder: Path, **files: str) -> None:
         path = folder / name.replace("__", ".")
         path.write_text(content)
         assert capsa("put", str(path), "--as", f"letters/{path.name}", "--new-version")[0] in (0, 4)
-
-
-async def take(home: Path, prefix: str, name: str) -> None:
-    """Make a snapshot."""
-    async with connect_home(home, unlock=unlock_with(None)) as connection:
-        await make_snapshot(connection, prefix, name)
 
 
 def found(capsa: Capsa, *words: str) -> list[tuple[str, str]]:

@@ -7,7 +7,7 @@ import pytest
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.read_back import ReadBack
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_target import ann, film, objects_of
+from tests.faces.cli.commands.target_owner import ann, film, objects_of
 from tests.faces.cli.inprocess import run
 
 __all__ = ["ann"]

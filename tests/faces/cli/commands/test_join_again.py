@@ -9,7 +9,7 @@ import pytest
 from capsa.errors import BusyError
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_lost_targets import ann
+from tests.faces.cli.commands.removable_disks import ann
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until, until_alive
 from tests.homes import stop_all

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.api.snapshots.late import check_late_backups
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_target import ann, days
+from tests.faces.cli.commands.target_owner import ann, days
 
 __all__ = ["ann", "days"]
 pytestmark = pytest.mark.full

@@ -13,19 +13,13 @@ from capsa.core.copies.holder_status import HolderStatus
 from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.targets.update import TargetUpdater
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_target import DAY, Ann, files_of
+from tests.faces.cli.commands.removable_disks import ann
+from tests.faces.cli.commands.target_owner import DAY, files_of
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until, until_alive
 from tests.homes import stop_all
 
-
-@pytest.fixture
-def ann(tmp_path, monkeypatch):
-    def disk_of(path):
-        return "disks" in path.parts and not path.with_name(f"{path.name} away").exists()
-
-    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", disk_of)
-    return Ann(tmp_path)
+__all__ = ["ann"]
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.faces.cli.commands.test_put import Capsa, capsa, fill, photos
+from tests.faces.cli.commands.putting import Capsa, capsa, fill, photos
 
 __all__ = ["capsa", "photos"]
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-import time
-from datetime import UTC, datetime
 
 import pytest
 
 import capsa
 from capsa.node.copies.audit import Auditor
+from tests.faces.cli.commands.moments import this_second
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until, until_alive
 from tests.homes import stop_all
@@ -28,13 +27,6 @@ def fill(folder):
 
 def read(folder):
     return {path.name: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
-
-
-def this_second():
-    """Return the current second once it is over."""
-    now = int(time.time())
-    until(lambda: time.time() >= now + 1)
-    return datetime.fromtimestamp(now, UTC)
 
 
 @pytest.mark.full

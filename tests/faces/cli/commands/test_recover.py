@@ -11,7 +11,7 @@ import pytest
 
 from capsa.core.members.cards import Contact, format_card, make_card, parse_card
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome
-from tests.core.keystore.test_kit import KIT, TEXT
+from tests.core.keystore.sample_kit import KIT, TEXT
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start, until_alive
 from tests.faces.cli.terminals import AtTerminal

@@ -2,24 +2,17 @@
 
 from __future__ import annotations
 
-import os
-
 import pytest
 from msgspec.structs import replace
 
 from capsa.core.targets.layout import DESCRIPTOR, Descriptor
 from capsa.faces.cli.exits import Exit
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_target import ann
-from tests.stores.targets.test_read_errors import fail_reads
+from tests.faces.cli.commands.target_owner import ann
+from tests.stores.targets.read_errors import make_unreadable
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
-
-
-def make_unreadable(monkeypatch, path):
-    spoilt = path.stat()
-    fail_reads(monkeypatch, lambda status, start, stop: os.path.samestat(status, spoilt))
 
 
 @pytest.mark.parametrize("damage", ["unreadable", "zeroed"])

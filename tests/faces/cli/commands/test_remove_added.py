@@ -8,7 +8,7 @@ import capsa
 from capsa.api import RemovedFile
 from capsa.api.files import bin as bin_api
 from capsa.errors import UsageError
-from tests.faces.cli.commands.test_ransomware import this_second
+from tests.faces.cli.commands.moments import this_second
 from tests.faces.cli.inprocess import run, run_well
 
 pytestmark = pytest.mark.gate

@@ -22,7 +22,7 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.client.gets import target_file
 from capsa.core.files.attributes import ACCESS_ACL, DEFAULT_ACL
-from tests.core.files.test_attributes import acl
+from tests.core.files.sample_attributes import acl
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 
 __all__ = ["ann"]

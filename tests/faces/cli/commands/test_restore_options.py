@@ -20,8 +20,8 @@ from capsa.client.gets import target_file
 from capsa.client.gets.batch import BatchWriter
 from capsa.client.gets.reader import FileReader
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
-from tests.faces.cli.commands.test_backup import night
-from tests.faces.cli.commands.test_backup_changes import reasons, store_changes
+from tests.faces.cli.commands.changing import reasons, store_changes
+from tests.faces.cli.commands.nights import night
 from tests.restores.oracle import describe
 from tests.variants import few
 

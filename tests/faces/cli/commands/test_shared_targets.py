@@ -22,9 +22,9 @@ from capsa.core.schedule import FolderRule
 from capsa.errors import CapsaError
 from capsa.faces.cli.exits import Exit
 from capsa.node.targets import recovery
-from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
+from tests.faces.cli.commands.small_target import EMPTY, MB, ann, read
 from tests.faces.cli.inprocess import run
-from tests.scenarios.test_programs import DESTROYER, Program
+from tests.scenarios.programs import DESTROYER, Program
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.test_target import ann, film  # noqa: F401 - a fixture
+from tests.faces.cli.commands.target_owner import ann, film  # noqa: F401 - a fixture
 from tests.faces.cli.inprocess import run
 
 pytestmark = pytest.mark.full

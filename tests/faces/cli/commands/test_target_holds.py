@@ -11,10 +11,10 @@ from capsa.errors import NoSpaceError
 from capsa.faces.cli.exits import Exit
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.update import TargetUpdater
-from tests.faces.cli.commands.test_recover_damaged import make_unreadable
-from tests.faces.cli.commands.test_target import objects_of
-from tests.faces.cli.commands.test_target_space import EMPTY, MB, ann, read
+from tests.faces.cli.commands.small_target import EMPTY, MB, ann, read
+from tests.faces.cli.commands.target_owner import objects_of
 from tests.faces.cli.inprocess import run
+from tests.stores.targets.read_errors import make_unreadable
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full

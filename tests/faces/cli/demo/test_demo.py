@@ -11,13 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.faces.cli.demo.leftovers import processes_in
+
 DEMO = [sys.executable, "-m", "capsa", "--json", "demo", "--size", "3MB"]
-
-
-def processes_in(folder: Path) -> list[str]:
-    """The command lines of running processes that name a folder."""
-    listed = subprocess.run(["ps", "-ww", "-eo", "args"], capture_output=True, text=True, check=True).stdout
-    return [line for line in listed.splitlines() if str(folder) in line]
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from capsa.api.home.settings import read_settings
 from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.service.homes import service_of
 from capsa.platform.services.managers import manager_of
-from tests.faces.cli.commands.test_service import managers  # noqa: F401 - a fixture
+from tests.faces.cli.commands.service_managers import managers  # noqa: F401 - a fixture
 from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.steady

@@ -1,0 +1,45 @@
+"""Stand-ins for the clock, the workers and the folders of a scheduler."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import ParamSpec, TypeVar
+
+from capsa.core.schedule import FolderHistory, FolderRule, Run
+from capsa.runtime import Lane
+
+HOUR = 3600.0
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class Wall:
+    """A wall clock that goes with the loop's, and can be set."""
+
+    def __init__(self) -> None:
+        self.ahead = 1_800_000_000.0
+
+    def now(self) -> float:
+        return self.ahead + asyncio.get_running_loop().time()
+
+
+class AtOnce:
+    """Workers without threads."""
+
+    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return fn(*args, **kwargs)
+
+
+class Folders:
+    """Tells when runs began, by the wall clock, and how they end."""
+
+    def __init__(self, wall: Wall, end: Callable[[], Run] = lambda: Run(1)) -> None:
+        self.wall = wall
+        self.end = end
+        self.runs: list[float] = []
+
+    async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+        self.runs.append(self.wall.now())
+        await asyncio.sleep(1)
+        return self.end()

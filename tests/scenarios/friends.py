@@ -1,0 +1,112 @@
+"""Friends whose commands go through `capsa.api`."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.copies.offload import offload
+from capsa.api.files.remove import remove
+from capsa.api.members.roster import ask_members
+from capsa.client.scan.jobs import Job, PutOptions
+from capsa.core.ids import format_id
+from capsa.errors import CapsaError
+from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.members import TIMING, Circle, Content
+from capsa.testing.world.world import simulate
+
+LARGE = 140_000
+"""Can be offloaded."""
+QUICK = replace(TIMING, tick=4.0, sync=15.0, announce=20.0, replicate=10.0, collect=100.0)
+
+
+class Friends:
+    """Simulated members, at whose homes the functions of the API run."""
+
+    def __init__(self, world, folder, names, copies, bare):
+        self.world, self.folder, self.homes = world, folder, {}
+        self.circle = Circle(world, names.split(), copies=copies, bare=bare.split())
+        for name in names.split():
+            self.circle.change(name, timing=QUICK)
+
+    async def at(self, name, work, *arguments, **options):
+        """What a function returns at a home, or the list of what it yields; raises what it raises."""
+        if name not in self.homes:
+            self.homes[name] = lay_out_home(self.circle, name, self.folder / name)
+
+        async def main(client):
+            connection = await connect(client, self.homes[name], self.circle.members[name].keys, client.host.clock)
+            running = work(connection, *arguments, **options)
+            return [one async for one in running] if hasattr(running, "__aiter__") else await running
+
+        if isinstance(outcome := await self.circle.attempt(name, main), CapsaError):
+            raise outcome
+        return outcome
+
+    async def put(self, name, key, size=LARGE, *, data=None, **options):
+        data = data or self.world.chance.randbytes(size)
+        job = Job(key, partial(Content, data), len(data))
+        [stored] = await self.at(name, lambda home: home.files().put([job], PutOptions(**options)))
+        assert stored.error is None
+        return data
+
+    async def offload(self, name, *keys):
+        assert all(one.offloaded for one in await self.at(name, offload, keys))
+
+    async def remove(self, name, key):
+        await self.at(name, remove, key, version=None, recursive=False, expected=None)
+
+    async def can_read(self, name, key):
+        """Whether all versions of a key can be read."""
+
+        class Nowhere:
+            write = staticmethod(len)
+
+        async def read(home):
+            for version in (await (await home.contents()).look_up(key)).versions:
+                await home.reader().read(await home.reader().open(version.cap), Nowhere())
+                yield version
+
+        with suppress(CapsaError):
+            return bool(await self.at(name, read))
+        return False
+
+    async def add(self, name, *, of, **settings):
+        """Start another computer of an owner."""
+        self.circle.add(self.circle.another(name, of=of, via="ben"))
+        self.circle.change(name, timing=QUICK, **settings)
+        self.circle.start(name)
+        await self.circle.met(name, "ben")
+        await asyncio.sleep(20)
+
+    async def switch_off(self, name):
+        await self.circle.cut_power(name)
+        await asyncio.sleep(60)
+
+    def node(self, name):
+        return format_id(self.circle.members[name].device.node)
+
+    async def members(self):
+        return [one.name for one in await self.at("ann", ask_members)]
+
+
+@pytest.fixture
+def among(tmp_path):
+    """Runs the function that it decorates in a network of these members."""
+
+    def run(names, *, copies=1, bare=""):
+        def decorate(story):
+            async def main(world):
+                friends = Friends(world, tmp_path, names, copies, bare)
+                await friends.circle.gather()
+                await story(friends)
+
+            simulate(main, 0)
+
+        return decorate
+
+    return run

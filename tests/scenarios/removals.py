@@ -1,0 +1,33 @@
+"""Remove files, and look at their versions and claims."""
+
+from __future__ import annotations
+
+from capsa.client.commit.removal import Removed
+from capsa.core.catalog.view import KeyView
+from capsa.core.ids import ClaimId
+from capsa.testing.world.inspection import holdings
+from capsa.testing.world.members import Circle, SimulatedClient
+
+
+async def remove(client: SimulatedClient, *keys: str) -> Removed:
+    """Remove keys; what became of the last."""
+    outcomes = [removed async for removed in client.files.remover.remove(keys)]
+    return outcomes[-1]
+
+
+async def view_of(circle: Circle, name: str, key: str) -> KeyView:
+    async def work(client: SimulatedClient) -> KeyView:
+        return await (await client.files.catalog.contents()).look_up(key)
+
+    return await circle.run(name, work)
+
+
+async def claim_of(circle: Circle, name: str, key: str) -> ClaimId:
+    current = (await view_of(circle, name, key)).current
+    assert current is not None
+    return current.claim
+
+
+async def claims_at(circle: Circle, name: str) -> set[ClaimId]:
+    """The claims of Ann's that keep blocks on a disk whose node does not run."""
+    return {claim for claim, _ in await holdings(circle, name)}
