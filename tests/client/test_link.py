@@ -13,6 +13,7 @@ from capsa.core.messages import Message
 from capsa.errors import LostConnectionError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Session
+from capsa.testing.world.world import World, simulate
 
 
 class Line:
@@ -20,14 +21,14 @@ class Line:
 
     def __init__(self, losses: int, seconds: float) -> None:
         self.calls = 0
-        self._losses = losses
+        self.losses = losses
         self._seconds = seconds
         self.closed = False
 
     async def call(self, message: Message, payload: object = (), *, timeout: float) -> Reply:
         self.calls += 1
         await asyncio.sleep(self._seconds)
-        if self.calls <= self._losses:
+        if self.calls <= self.losses:
             raise LostConnectionError("The session ended before the answer came.")
         return Reply(Done(), memoryview(b""))
 
@@ -51,6 +52,23 @@ async def test_patience_ends() -> None:
     with pytest.raises(LostConnectionError):
         await over(line, patience=0.0).ask(Greet(), Done)
     assert line.calls == 1
+
+
+def test_a_node_that_stays_away_is_waited_for_once_until_it_has_answered_again() -> None:
+    async def main(world: World) -> None:
+        line = Line(losses=10**9, seconds=0)
+        link = over(line, patience=30.0)
+        with pytest.raises(LostConnectionError):
+            await link.ask(Greet(), Done)
+        line.calls = 0
+        with pytest.raises(LostConnectionError):
+            await link.ask(Greet(), Done)
+        assert line.calls == 1
+        for losses in (0, 3):
+            line.calls, line.losses = 0, losses
+            assert await link.ask(Greet(), Done) == Done()
+
+    simulate(main, 1)
 
 
 async def test_of_many_that_wait_for_the_node_one_dials() -> None:

@@ -56,6 +56,8 @@ class HomeLink:
         self._session = session
         self._connecting = asyncio.Lock()
         self._silent_at: float | None = None
+        self._has_waited_in_vain = False
+        """Whether a request has used up its patience since the node answered last. Further ones then fail at once."""
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """Called with the keys that signed it when a command has published a new head over this link."""
         self.on_entries: Callable[[Sequence[Entry]], None] = lambda _: None
@@ -106,12 +108,16 @@ class HomeLink:
                     reply = Reply(body, memoryview(parts[0] if parts else b""))
                 else:
                     reply = await session.call(message, payload, timeout=ANSWER_SECONDS)
+                self._has_waited_in_vain = False
                 return _expected(reply, answer), reply.payload, session
             except LostConnectionError:  # said by the node, too, when it is about to stop
+                if self._has_waited_in_vain:
+                    raise
                 if lost_at is None:
                     lost_at = loop.time()
                     self.on_lost()
                 if loop.time() >= lost_at + self._patience:
+                    self._has_waited_in_vain = True
                     raise
                 await asyncio.sleep(_RETRY_SECONDS)
             except UnknownKindError:
