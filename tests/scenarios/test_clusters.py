@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from unittest.mock import AsyncMock
 
 import pytest
@@ -18,6 +19,7 @@ from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.health.files import Safety
 from capsa.node.copies.audit import Auditor
+from capsa.node.copies.replicator import Replicator
 from capsa.node.store.refill import Refiller
 from capsa.testing.swarm.servers.cast import Servers, ask_everything
 from capsa.testing.world.disk import SimDisk
@@ -178,16 +180,22 @@ def test_a_lost_writer_is_named_if_no_node_can_take_the_place_of_its_local_copy(
 
 
 @pytest.mark.full
-def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_yet(in_cluster, monkeypatch):
+@pytest.mark.parametrize("seconds", [0, 320])
+def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_yet(in_cluster, monkeypatch, seconds):
+    async def send_slowly(*arguments, send=Replicator._send_missing):
+        await asyncio.sleep(seconds)
+        await send(*arguments)
+
     async def story(servers, circle):
         await circle.put("n1", {"a": b"a"})
         await servers.catch_up()
-        monkeypatch.setattr(Auditor, "_is_due", lambda auditor, node: False)
+        monkeypatch.setattr(Auditor, "met", lambda auditor, node: None)
         monkeypatch.setattr(Refiller, "is_due", AsyncMock(return_value=False))
         await circle.cut_power("n3")
         servers.host("n3").disk = SimDisk(servers.host("n3").entropy)
         servers.start("n3")
         await servers.settle()
+        monkeypatch.setattr(Replicator, "_send_missing", send_slowly)
         report = await servers.command("n2", lambda home: verify_copies(home, repair=True))
         assert (list(report.lacking), report.left) == (["a"], 0)
 

@@ -17,8 +17,9 @@ from capsa.api.targets.tasks import update_targets
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import ask_heads
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies, each_copies
-from capsa.client.copies.replication import ask_summary, locate_versions
+from capsa.client.copies.replication import ask_summary, glance_at_summary, locate_versions
 from capsa.client.copies.verification import find_copies
+from capsa.client.link import HomeLink
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
@@ -48,7 +49,7 @@ async def wait_for_copies(
 
     `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
     missing, with the most copies that are wanted and the number of nodes that are online. `on_silent` is called once
-    with the names of the owner's computers that do not answer while copies are missing. With `unless_full`, the wait
+    with the names of the owner's computers that do not answer, if copies wait for them. With `unless_full`, the wait
     also ends once holders are out of space and no copy is being sent. Raises `RefusedError` if the home was restored
     from a disk image, and no node runs in it.
 
@@ -92,12 +93,20 @@ async def wait_for_copies(
             wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None
-        if on_silent is not None:
-            await ask_heads(link)
-            if link.gaps.silent:
-                on_silent([computer.called for computer in link.gaps.silent])
-                on_silent = None
+        if on_silent is not None and (awaited := await _find_awaited_computers(link)):
+            on_silent(awaited)
+            on_silent = None
     return short
+
+
+async def _find_awaited_computers(link: HomeLink) -> list[str]:
+    """Name the owner's computers that do not answer, unless the missing copies can be made without them."""
+    await ask_heads(link)
+    if not link.gaps.silent:
+        return []
+    summary = await glance_at_summary(link)
+    is_stuck = summary.awaits_writer or summary.wanted > (await ask_status(link)).alive
+    return [computer.called for computer in link.gaps.silent] if is_stuck else []
 
 
 async def _count_short_elsewhere(connection: HomeConnection) -> int:

@@ -32,10 +32,7 @@ def describe_silent(names: Sequence[str]) -> str:
 
 def describe_awaited(names: Sequence[str]) -> str:
     """Say that missing copies may wait for these computers of the owner."""
-    return (
-        f"There is no answer from {_name_computers(names)}, which the missing copies may need. "
-        "If a computer is lost, revoke it with 'capsa revoke'."
-    )
+    return f"There is no answer from {_name_computers(names)}, which the missing copies may need. See 'capsa status'."
 
 
 def _name_computers(names: Sequence[str]) -> str:

@@ -32,7 +32,7 @@ from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartHeld
-from capsa.runtime import wait_at_most
+from capsa.runtime import Signal, wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEEP_SECONDS: Final = 60.0
@@ -91,6 +91,11 @@ class Auditor(Component):
         self._asked_at: dict[NodeId, float] = {}
         self._audited: set[NodeId] = set()
         """The nodes that are being asked: a loss that two audits find at the same time would count twice."""
+        self._audits = 0
+        """How many audits are under way, including the comparisons that follow them."""
+        self._audit_ended = Signal()
+        self._group = asyncio.TaskGroup()
+        self._worker = PeriodicWorker(self._look, pause=self._timing.tick, log=_log, failure="could not check copies")
 
     def met(self, node: NodeId) -> None:
         """Note that a session with a node opened: it may have come back without its copies."""
@@ -99,12 +104,9 @@ class Auditor(Component):
 
     async def run(self) -> None:
         """Watch until cancelled."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._keep_presence())
-            look = partial(self._look, group)
-            await PeriodicWorker(look, pause=self._timing.tick, log=_log, failure="could not check copies").run(
-                at_once=True
-            )
+        async with self._group:
+            self._group.create_task(self._keep_presence())
+            await self._worker.run(at_once=True)
 
     async def _begin(self) -> None:
         await self._adopt()
@@ -173,7 +175,7 @@ class Auditor(Component):
 
     # --- which nodes count
 
-    async def _look(self, group: asyncio.TaskGroup) -> None:
+    async def _look(self) -> None:
         """Count anew the copies of nodes that were lost or came back, and audit the nodes that are due."""
         if not self._begun:
             await self._begin()
@@ -184,24 +186,28 @@ class Auditor(Component):
         self._recounted.set()
         for node in self._peers.links.within_reach():
             if self._is_due(node):
-                self._start_audit(node, group)
+                self._start_audit(node)
         await self.follow_rule()
         if heard := self._liveness.newly_heard() - self._first_heard:  # else a crash would make them nodes never seen
             self._first_heard |= heard
             await self._keep(every_s=_SEEN_SECONDS)
 
     async def audit_all(self) -> None:
-        """Audit the nodes that answer, whether or not that is due: another computer of the owner has missed copies."""
-        async with asyncio.TaskGroup() as group:
-            for node in self._peers.links.within_reach():
-                if node not in self._audited:
-                    self._start_audit(node, group)
+        """Have the nodes that answer audited now, and wait for that. A slow audit goes on after this has returned."""
+        self._asked_at.clear()
+        self._worker.wake()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._timing.transfer):
+                await self._audit_ended.until(
+                    lambda: not self._audits and self._asked_at.keys() >= set(self._peers.links.within_reach())
+                )
 
-    def _start_audit(self, node: NodeId, group: asyncio.TaskGroup) -> None:
+    def _start_audit(self, node: NodeId) -> None:
+        self._audits += 1
         self._met.discard(node)
         self._asked_at[node] = self._now()
         self._audited.add(node)
-        group.create_task(self._confirm(node))
+        self._group.create_task(self._confirm(node))
 
     async def catch_up(self) -> bool:
         """Wait a moment if copies still count on a node that is lost or revoked; return whether none do.
@@ -284,6 +290,9 @@ class Auditor(Component):
         except CapsaError as error:
             self._met.add(node)  # so that it is asked again soon
             _log.debug("node %s could not be asked which blocks it holds: %s", node.hex()[:8], error.message)
+        finally:
+            self._audits -= 1
+            self._audit_ended.fire()
 
     async def _audit(self, node: NodeId) -> Sequence[PartHeld]:
         """Ask a holder for proof of some blocks; if one is missing, for a list of its claims, and proof of all.

@@ -134,7 +134,9 @@ class Replicator(Component):
         self.check(parts)
 
     async def repair_all(self) -> None:
-        """Hurry all parts that lack copies, and wait until as many copies are made as can be."""
+        """Hurry all parts that lack copies, and wait until as many copies are made as can be; not during a pause."""
+        if self._blocks.is_background_paused:
+            return
         self.hurry(await self._on_disk(self._copies.under_replicated_parts))
         while self._hurried:
             self._has_attended.clear()
