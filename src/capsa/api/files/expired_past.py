@@ -10,19 +10,17 @@ from capsa.api.results import FailedFile
 from capsa.api.targets.listing import ask_targets
 from capsa.client.snapshots.rewind import PastContents
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.old_heads import find_doubtful, find_forgotten
-from capsa.core.control.catalog import FindOldHeads
+from capsa.core.catalog.old_heads import find_forgotten, find_replaced
+from capsa.core.control.catalog import CheckPast, FindOldHeads, PastChecked
 from capsa.core.control.claims import Whereabouts, WhereaboutsReply
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.features import said_features
 from capsa.core.members.roster import Roster
 from capsa.core.messages import OldHeads
 from capsa.core.snapshots.moments import show_moment
-from capsa.errors import NotFoundError
+from capsa.errors import NotFoundError, UnknownKindError
 
 _DAY_SECONDS: Final = 86400
-_ACCURACY_SECONDS: Final = 3600
-"""A catalog that arrived within this time before the wanted moment counts as the catalog of that moment."""
 
 
 async def find_expired(
@@ -32,18 +30,18 @@ async def find_expired(
 
     `past` is the catalog that was found for that time by asking these `nodes`, by default all.
     """
-    roster, current = await connection.roster(), (await connection.contents()).newest.values()
+    roster, current = await connection.roster(), list((await connection.contents()).newest.values())
     ripe = connection.clock.now() - await _shortest_period(connection)
     added = roster.devices_added(connection.home.owner)
     errors: dict[NodeId, NotFoundError] = {}
     if before <= ripe:
-        reply = await connection.link.ask(FindOldHeads(max(0, int(before) - _ACCURACY_SECONDS), tuple(nodes)), OldHeads)
-        earlier = [Head.parse(signed, connection.home.network) for signed in reply.heads]
-        others = [head for head in current if head.device != connection.home.node]
-        for head in find_doubtful(past.heads, earlier, others):
+        current += await _find_last_heads(connection)
+        replaced = [head for head in find_replaced(past.heads, current) if head.device != connection.home.node]
+        for head in replaced if replaced and not await _is_kept(connection, before, ripe, nodes) else ():
             errors[head.device] = NotFoundError(
                 f"Its catalog from {show_moment(head.created)} is used, but a later one may have expired.",
-                f"Check the restored files. The bins are certain to reach back only to {show_moment(int(ripe))}.",
+                f"The bins are certain to reach back only to {show_moment(int(ripe))}. "
+                "Check the restored files, or try again with all targets and computers connected.",
             )
     for device in find_forgotten(past.heads, current, added, before=before, ripe=ripe):
         errors[device] = NotFoundError(
@@ -51,6 +49,20 @@ async def find_expired(
             "Give a later time, or try again when more computers are on.",
         )
     return [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
+
+
+async def _find_last_heads(connection: HomeConnection) -> list[Head]:
+    """Return the last heads that this computer has seen, also of the computers whose catalogs it has taken over."""
+    request = FindOldHeads(int(connection.clock.now()) + _DAY_SECONDS, (connection.home.node,))
+    reply = await connection.link.ask(request, OldHeads)
+    return [Head.parse(signed, connection.home.network) for signed in reply.heads]
+
+
+async def _is_kept(connection: HomeConnection, before: float, ripe: float, nodes: Sequence[NodeId]) -> bool:
+    try:
+        return (await connection.link.ask(CheckPast(int(before), int(ripe), tuple(nodes)), PastChecked)).is_kept
+    except UnknownKindError:  # a node of an older capsa still runs
+        return False
 
 
 async def _shortest_period(connection: HomeConnection) -> int:

@@ -6,7 +6,7 @@ Only the time of arrival counts, by the holder's clock. A head's number and time
 from __future__ import annotations
 
 import math
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise, zip_longest
 from typing import Final
 
@@ -62,15 +62,10 @@ def find_forgotten(
     return [head.device for head in current if head.created >= before and head.device in expected - known]
 
 
-def find_doubtful(old: Sequence[Head], earlier: Container[Head], current: Iterable[Head]) -> list[Head]:
-    """Return each device's highest `old` head, if a head that has expired since may have replaced it by that time.
-
-    That is ruled out if the old head had only just arrived, and so is not among the `earlier` ones, or if it is still
-    the device's `current` one.
-    """
-    sequences = {head.device: head.sequence for head in current}
-    highest = (heads[0] for heads in by_device(old))
-    return [head for head in highest if head in earlier and sequences.get(head.device, 0) > head.sequence]
+def find_replaced(old: Iterable[Head], later: Iterable[Head]) -> list[Head]:
+    """Return each device's highest `old` head, if one of the `later` heads of that device is higher."""
+    sequences = {heads[0].device: heads[0].sequence for heads in by_device(later)}
+    return [heads[0] for heads in by_device(old) if sequences.get(heads[0].device, 0) > heads[0].sequence]
 
 
 def fitting(devices: Iterable[Sequence[bytes]]) -> tuple[bytes, ...]:

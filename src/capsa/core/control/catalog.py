@@ -178,3 +178,21 @@ class FindOldHeads(Message, frozen=True, array_like=True):
     code = 175
     before: Count
     nodes: Ids = ()
+
+
+class CheckPast(Message, frozen=True, array_like=True):
+    """Ask whether the other nodes and the targets have kept the heads of a time that their bins no longer guarantee.
+
+    Heads that were replaced at the Unix time `ripe` or before may have expired. The rest is as in `FindOldHeads`.
+    """
+
+    code = 257
+    before: Count
+    ripe: Count
+    nodes: Ids = ()
+
+
+class PastChecked(Message, frozen=True, array_like=True):
+    code = 258
+    is_kept: bool
+    """Whether at least one of them has those heads, and none may have given up later ones."""

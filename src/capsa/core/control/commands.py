@@ -578,6 +578,7 @@ _REPLIES: Replies = {
     catalog.TellDevice: catalog.DeviceReport,
     catalog.FindReleased: catalog.ReleasedFound,
     catalog.FindOldHeads: OldHeads,
+    catalog.CheckPast: catalog.PastChecked,
     claims.DescribeBin: claims.BinShares,
     claims.TellBlocks: claims.ClaimBlocks,
     claims.Adopt: Committed,

@@ -11,6 +11,8 @@ from capsa.core.targets.layout import StateName
 SPARE_STATES: Final = 2
 """The newest states always stay, so that one damaged file does not make the whole target useless."""
 _RESERVE_SIZE_MIN: Final = 32 * 1024
+_DAY_SECONDS: Final = 86400
+_ROUNDING_SECONDS: Final = 2
 
 
 def reserve_size(store_size: int, segment_size: int) -> int:
@@ -47,3 +49,17 @@ def outdated_states(states: Sequence[StateName], *, now: float, ripe: float) -> 
         for state, after in zip(older, states[1:], strict=False)
         if thin([state.time, after.time], now=now, ripe=ripe)
     ]
+
+
+def reaches_back(states: Sequence[StateName], complete: StateName | None, *, before: float, ripe: float) -> bool:
+    """Whether one prefix has kept the state that was its newest just before a Unix time, if it had one then.
+
+    `states` are given with the oldest first. They expire in that order, except for the last `complete` one.
+    """
+    last = next((state for state in reversed(states) if state.time < before), None)
+    following = next((state for state in states if state.time >= before), None)
+    if following is None or following.time > ripe + _DAY_SECONDS:  # of the old states, the last of each day is kept
+        return True
+    if last is None:
+        return following.number == 1
+    return last != complete or following.number == last.number + 1 or before - last.time <= _ROUNDING_SECONDS

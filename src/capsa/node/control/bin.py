@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import by_device, fitting
-from capsa.core.control.catalog import FindOldHeads
+from capsa.core.control.catalog import CheckPast, FindOldHeads, PastChecked
 from capsa.core.control.claims import (
     BinHolders,
     BinShare,
@@ -70,6 +70,7 @@ class BinHandlers(Component):
             TakeBack: self._take_back,
             DescribeBin: self._describe,
             FindOldHeads: self._find_old_heads,
+            CheckPast: self._check_past,
         }
 
     async def _whereabouts(self, session: Session, message: Whereabouts, payload: memoryview) -> Answer:
@@ -106,6 +107,17 @@ class BinHandlers(Component):
         devices = by_device([*on_targets, *(head for heads, _ in told.values() for head in heads)])
         first = min((first for _, first in told.values() if first), default=0)
         return OldHeads(fitting([head.signed for head in heads] for heads in devices), first), ()
+
+    async def _check_past(self, session: Session, message: CheckPast, payload: memoryview) -> Answer:
+        """This node is no witness itself: it may have been off while later heads came and expired."""
+        nodes = [node for node in self._links.within_reach() if not message.nodes or node in message.nodes]
+        answers = await concurrently(self._ask_heads(node, message.before) for node in (self._config.node, *nodes))
+        devices = {head.device for heads, _ in answers for head in heads}
+        witnesses = (heads for heads, first in answers[1:] if 0 < first <= message.ripe)
+        kept = [devices == {head.device for head in heads} for heads in witnesses]
+        if self._targets and not message.nodes:
+            kept += await self._targets.reach_back(message.before, message.ripe)
+        return PastChecked(bool(kept) and all(kept)), ()
 
     async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
         """Return a node's old heads of this owner, and when the first came; nothing if it is silent or too old."""

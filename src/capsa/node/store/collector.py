@@ -101,6 +101,8 @@ class Collector(Component):
         self._duplicates = peers.duplicates
         self._active = active
         self._former_members = former_members
+        self.longest_target_bin: Callable[[], float] = lambda: 0.0
+        """Returns the seconds for which a target keeps removed data, at most. Old heads are needed to restore it."""
         self._collecting = asyncio.Lock()
         self._compactor = PeriodicWorker(self.compact_all, pause=None, log=_log, failure="compaction postponed")
         self._compacting = asyncio.Lock()
@@ -195,6 +197,7 @@ class Collector(Component):
         if (allowed := self._clocks.allowance(now)) is not Allowance.NOTHING:
             if allowed is not Allowance.ALL:  # a clock that no other confirms may have jumped
                 ripe = min(ripe, now - 2 * self._timing.bin)
+            ripe = min(ripe, now - self.longest_target_bin())
             await self._on_disk(self._state.old_heads.thin, now, ripe)
 
     async def _each(self, find: _Find, do: _Do, allow: Callable[[float], Allowance], until: float = math.inf) -> int:

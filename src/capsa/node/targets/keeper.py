@@ -15,6 +15,8 @@ from capsa.core.control.targets import Condition, DeviceMark, HeldBack, TargetAd
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.locations import lacked_by_all
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
+from capsa.core.schedule import DAY
+from capsa.core.targets.deletion import reaches_back
 from capsa.core.targets.layout import VERSION, Descriptor
 from capsa.core.targets.pacing import REST_SECONDS_MAX, next_rest
 from capsa.core.text.quantities import count_of, join
@@ -82,6 +84,7 @@ class TargetKeeper(Component, TaskOwner):
         self.borrowed = BorrowedBlocks(context, peers, registry, locations)
         self._updater = TargetUpdater(context, peers, replication, registry, self.recovery, self._recovered, locations)
         self.collector = TargetCollector(context, peers, registry, self._updater)
+        maintenance.collector.longest_target_bin = self._longest_bin
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
         self.writes = TargetWrites(context, self, self._updater)
         self._seeder = Seeder(context, peers, replication, maintenance)
@@ -359,6 +362,27 @@ class TargetKeeper(Component, TaskOwner):
                     if found and found != states.newest and found.name.time < before:
                         heads += [Head.parse(signed, self._config.network) for signed in found.state.heads]
         return heads
+
+    def _longest_bin(self) -> float:
+        return max((record.bin_days * DAY for record in self.registry.records.values()), default=0)
+
+    async def reach_back(self, before: int, ripe: int) -> list[bool]:
+        """Return for each store that may have had a state at a Unix time whether it has kept that state.
+
+        A target that cannot be read counts as one that has not.
+        """
+        kept = list[bool]()
+        for site in map(self.site, list(self.registry.records)):
+            try:
+                await site.locate()
+                for states in (await site.states()).authentic.values():
+                    names, complete = [one.name async for one in states.oldest_first()], await states.last_complete()
+                    has_kept = reaches_back(names, complete.name if complete else None, before=before, ripe=ripe)
+                    if names[0].time < before or not has_kept:
+                        kept.append(has_kept)
+            except CapsaError:
+                kept.append(False)
+        return kept
 
     async def _note_failure(self, target: str, failure: str) -> None:
         await self._note(target, failure=failure[:512])

@@ -356,6 +356,37 @@ def test_going_back_fails_if_a_catalog_has_expired_between_two_updates_of_the_la
         refused = ann("bin", "restore", "notes", "--at", day_number(3), "--remove-added", "--yes", code=Exit.REFUSED)
         assert "No file was removed" in refused.stderr
         assert [file["key"] for file in ann("ls", "notes").documents] == ["notes/new", "notes/old"]
+        ann("bin", "restore", "--at", day_number(0.03), code=Exit.NOT_FOUND)  # soon after the last known catalog
+        ann("recover", "--replaces", "Ann")
+        ann("put", note, "--as", "takes over the catalog", "--copies", 0)
+        assert "may have expired" in ann("bin", "restore", "--at", day_number(3), code=Exit.NOT_FOUND).stderr
+
+
+@pytest.mark.parametrize(("bin_days", "day"), [(30, 60), (365, 300)])
+def test_going_back_on_a_disk_that_lay_in_a_drawer_raises_no_alarm(ann, bin_days, day):
+    ann("target", "add", ann.usb, "--bin-days", bin_days)
+    (note := ann.folder / "note").write_text("It is renamed later.")
+    ann("put", note, "--as", "notes/old", "--copies", 0)
+    ann.backup("--to", ann.usb)
+    ann.on(3, "mv", "notes/old", "notes/new")
+    ann("target", "sync")
+    ann.day = day
+    ann.recover(ann.usb, "--replaces", "Ann")
+    ann("bin", "restore", "--at", day_number(2))
+    ann("bin", "restore", "notes", "--at", day_number(2), "--remove-added", "--yes")
+    assert [file["key"] for file in ann("ls", "notes").documents] == ["notes/old"]
+
+
+def test_going_back_finds_a_catalog_that_came_and_went_between_two_updates_of_the_laptop(ann):
+    ann.backup("--to", ann.usb)
+    work = set_up_laptop(ann)
+    ann.on(2, "backup", work)
+    ann.on(5, "rm", "-r", "work", "--from-snapshots")
+    ann("target", "sync")
+    with at_the_laptop(ann):
+        ann.on(10, "target", "sync")
+        ann("bin", "restore", "--at", day_number(3), code=Exit.FEWER_COPIES)
+        assert [file["key"] for file in ann("ls", "work").documents] == ["work/thesis"]
 
 
 def test_going_back_fails_beyond_the_short_period_of_a_target(ann):
