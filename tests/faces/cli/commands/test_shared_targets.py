@@ -373,8 +373,7 @@ def test_going_back_on_a_disk_that_lay_in_a_drawer_raises_no_alarm(ann, bin_days
     ann.day = day
     ann.recover(ann.usb, "--replaces", "Ann")
     ann("bin", "restore", "--at", day_number(2))
-    ann("bin", "restore", "notes", "--at", day_number(2), "--remove-added", "--yes")
-    assert [file["key"] for file in ann("ls", "notes").documents] == ["notes/old"]
+    assert [file["key"] for file in ann("ls", "notes").documents] == ["notes/new", "notes/old"]
 
 
 def test_going_back_finds_a_catalog_that_came_and_went_between_two_updates_of_the_laptop(ann):
