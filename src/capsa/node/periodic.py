@@ -4,10 +4,42 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable
+from typing import Final
 
 from capsa.errors import CapsaError
-from capsa.runtime import wait_at_most
+from capsa.runtime import loop_time, wait_at_most
+
+_IDLE_TICKS: Final = 20
+_IDLE_SECONDS_MAX: Final = 10.0
+
+
+class Ticks:
+    """Paces the jobs that watch the other nodes. While nothing changes, they skip ticks, which spares a battery."""
+
+    def __init__(self, tick: float) -> None:
+        self._tick = tick
+        self._idle_seconds = min(_IDLE_TICKS * tick, _IDLE_SECONDS_MAX)
+        self._changed_at = -math.inf
+        self._changed = asyncio.Event()
+
+    def note_change(self) -> None:
+        """Have all jobs run at their next tick."""
+        self._changed_at = loop_time()
+        self._changed.set()
+        self._changed.clear()
+
+    async def wait(self, deadline: float = math.inf) -> None:
+        """Wait for the first tick that follows a change, or a `deadline` in the loop's time; for some seconds at most.
+
+        A change during the last tick counts too, because the caller may have been busy then.
+        """
+        began = loop_time()
+        ticks = math.ceil(min(max(deadline - began, 0.0), self._idle_seconds) / self._tick)
+        is_idle = ticks > 1 and began - self._changed_at > self._tick
+        if not is_idle or await wait_at_most(ticks * self._tick, self._changed):
+            await asyncio.sleep(self._tick - (loop_time() - began) % self._tick)
 
 
 class PeriodicWorker:
@@ -36,6 +68,12 @@ class PeriodicWorker:
             await wait_at_most(self.pause, self._woken)
             self._woken.clear()
             await self._run_job()
+
+    async def run_on(self, ticks: Ticks, deadline: Callable[[], float] = lambda: math.inf) -> None:
+        """Run the job at once, and then after each `Ticks.wait`, in place of pauses and wake-ups."""
+        while True:
+            await self._run_job()
+            await ticks.wait(deadline())
 
     async def _run_job(self) -> None:
         try:

@@ -212,3 +212,20 @@ def test_whoever_is_no_member_is_forgotten() -> None:
     for node in (A, B, B):
         table.forget(node)
     assert table.absent() == set() and table.view(0.0) == []
+
+
+def test_nothing_happens_at_the_ticks_before_the_next_deadline() -> None:
+    table, deadline, idle = FailureDetector(ME), 0.0, 0
+    table.heard(A, 0.0)
+    table.heard(B, 0.0)
+    for now in (tick / 2 for tick in range(200)):
+        result = table.tick(now)
+        if now < deadline:
+            idle += 1
+            assert (result.pings, result.events) == ([], [])
+        else:
+            deadline = table.next_deadline(now)
+        if A in result.pings and now < 50:
+            table.heard(A, now)
+    assert idle > 100
+    assert set(states(table, 100.0).values()) == {NodeState.GONE}

@@ -15,6 +15,7 @@ from capsa.core.peers.failure_detector import TickResult
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import CapsaError, DeadlineError
 from capsa.node.gossip.gossiper import Gossiper
+from capsa.node.periodic import Ticks
 from capsa.testing.world.loop import run
 from capsa.testing.world.members import TIMING
 from tests.node.stubs import stub_context
@@ -60,8 +61,12 @@ class Scene:
             "members": SimpleNamespace(
                 admitted=False,
                 table=SimpleNamespace(
-                    tick=lambda now, connected: TickResult([], []), heard=lambda node, now: None, probing=False
+                    tick=lambda now, connected: TickResult([], []),
+                    heard=lambda node, now: None,
+                    probing=False,
+                    next_deadline=lambda now: now,
                 ),
+                ticks=Ticks(TIMING.tick),
                 roster=SimpleNamespace(owner_of=lambda node: None if node in self.revoked else node),
                 gossip=SimpleNamespace(
                     compare=Sync, offers=lambda reply: [Sync()], answer=lambda sync: Sync(statements=tuple(self.known))

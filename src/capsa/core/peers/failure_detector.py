@@ -13,6 +13,7 @@ pings the target in the same way, and says whether it was reached, which the ask
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Iterable, Mapping
 from enum import StrEnum
 from typing import Final
@@ -301,6 +302,19 @@ class FailureDetector:
         self._count_absence(elapsed)
         self._ticked_at = now
         return TickResult(pings, events, asks)
+
+    def next_deadline(self, now: float) -> float:
+        """Return when the next tick has work, unless a session opens or ends or a record is learnt before that."""
+        if self.probing:
+            return now
+        return min((self._deadline_of(entry, now) for entry in self._entries.values()), default=math.inf)
+
+    def _deadline_of(self, entry: _Node, now: float) -> float:
+        settings = self._settings
+        if entry.state is NodeState.ALIVE:
+            ping_at = max(entry.silent_since, entry.pinged_at) + settings.ping_after_s
+            return min(ping_at, entry.silent_since + settings.suspect_after_s)
+        return entry.pinged_at + settings.ping_gone_every_s if entry.state is NodeState.GONE else now
 
     def view(self, now: float) -> list[NodeView]:
         """Return every known node except this one, by id."""

@@ -95,7 +95,7 @@ class Auditor(Component):
         """How many audits are under way, including the comparisons that follow them."""
         self._audit_ended = Signal()
         self._group = asyncio.TaskGroup()
-        self._worker = PeriodicWorker(self._look, pause=self._timing.tick, log=_log, failure="could not check copies")
+        self._ticks = peers.members.ticks
 
     def met(self, node: NodeId) -> None:
         """Note that a session with a node opened: it may have come back without its copies."""
@@ -106,7 +106,8 @@ class Auditor(Component):
         """Watch until cancelled."""
         async with self._group:
             self._group.create_task(self._keep_presence())
-            await self._worker.run(at_once=True)
+            worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not check copies")
+            await worker.run_on(self._ticks, self._next_deadline)
 
     async def _begin(self) -> None:
         await self._adopt()
@@ -185,7 +186,7 @@ class Auditor(Component):
         self._gone = gone
         self._recounted.set()
         for node in self._peers.links.within_reach():
-            if self._is_due(node):
+            if self._now() >= self._due_at(node):
                 self._start_audit(node)
         await self.follow_rule()
         if heard := self._liveness.newly_heard() - self._first_heard:  # else a crash would make them nodes never seen
@@ -195,7 +196,7 @@ class Auditor(Component):
     async def audit_all(self) -> None:
         """Have the nodes that answer audited now, and wait for that. A slow audit goes on after this has returned."""
         self._asked_at.clear()
-        self._worker.wake()
+        self._ticks.note_change()
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timing.transfer):
                 await self._audit_ended.until(
@@ -216,6 +217,7 @@ class Auditor(Component):
         """
         if not self._long_absent() <= self._gone:
             self._recounted.clear()
+            self._ticks.note_change()
             await wait_at_most(self._timing.hedge, self._recounted)
         async with self._comparing_rules:
             return self._long_absent() <= self._gone and not (self._has_new_rule and self._renewing.locked())
@@ -223,11 +225,18 @@ class Auditor(Component):
     def _long_absent(self) -> set[tuple[NodeId, HolderStatus]]:
         return {(node, status) for node, status in self._liveness.holders().items() if status in LONG_ABSENT}
 
-    def _is_due(self, node: NodeId) -> bool:
+    def _next_deadline(self) -> float:
+        """Return when the next audit is due, or when the copies on an absent node may cease to count."""
+        limit, now = self._timing.repair_after, self._now()
+        absences = self._peers.members.table.absences().values()
+        losses = (now + limit - seconds for seconds in absences if seconds <= limit)
+        return min((*losses, *map(self._due_at, self._peers.links.within_reach())), default=math.inf)
+
+    def _due_at(self, node: NodeId) -> float:
         if node in self._audited:
-            return False
+            return math.inf
         pause = self._timing.confirm_returned if node in self._met else self._timing.confirm
-        return self._now() - self._asked_at.get(node, -math.inf) >= pause
+        return self._asked_at.get(node, -math.inf) + pause
 
     async def _recount(self, node: NodeId) -> None:
         """Count the copies of the parts that a node has blocks of once more."""
@@ -293,6 +302,7 @@ class Auditor(Component):
         finally:
             self._audits -= 1
             self._audit_ended.fire()
+            self._ticks.note_change()  # the node may be distrusted now, or be due again
 
     async def _audit(self, node: NodeId) -> Sequence[PartHeld]:
         """Ask a holder for proof of some blocks; if one is missing, for a list of its claims, and proof of all.

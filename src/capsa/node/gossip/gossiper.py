@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import compress
@@ -121,6 +122,7 @@ class Gossiper(Component):
     def await_new_members(self) -> None:
         """Have `catch_up` wait once more: members were learnt of that no node has told of, so none was dialled yet."""
         self._caught_up.clear()
+        self._members.ticks.note_change()
 
     async def ask_all(self) -> set[NodeId]:
         """Exchange lists with every member that can be reached, until none has more; return those that answered."""
@@ -268,7 +270,9 @@ class Gossiper(Component):
             _log.debug("could not exchange lists of members with %s: %s", session.remote, error.message)
             return None
         finally:
-            self._heard_out.add(session.peer.node)
+            if session.peer.node not in self._heard_out:
+                self._heard_out.add(session.peer.node)
+                self._members.ticks.note_change()
         self._look_whether_caught_up()
         return news
 
@@ -351,13 +355,13 @@ class Gossiper(Component):
     async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:
         """Dial the addresses we were given, less and less often, for as long as they are needed."""
         while True:
-            if self._members.admitted:
-                for address in self._needed_addresses():
-                    due, pause = self._retry_at.get(address, (0.0, self._timing.dial_retry))
-                    if loop_time() >= due:
-                        self._retry_at[address] = (loop_time() + pause, min(2 * pause, self._timing.dial_retry_max))
-                        group.create_task(self._dial(address))
-            await asyncio.sleep(self._timing.tick)
+            needed = self._needed_addresses() if self._members.admitted else ()
+            for address in needed:
+                due, pause = self._retry_at.get(address, (0.0, self._timing.dial_retry))
+                if loop_time() >= due:
+                    self._retry_at[address] = (loop_time() + pause, min(2 * pause, self._timing.dial_retry_max))
+                    group.create_task(self._dial(address))
+            await self._members.ticks.wait(min((self._retry_at[address][0] for address in needed), default=math.inf))
 
     def _needed_addresses(self) -> Sequence[str]:
         """Return all given addresses while no node is connected; members' own are pinged anyway.
@@ -405,6 +409,7 @@ class Gossiper(Component):
             _log.debug("no member of the network answers at %s: %s", address, error.message)
         finally:
             self._untried.discard(address)
+            self._members.ticks.note_change()
 
     async def _let_in(self, session: Session, address: str) -> None:
         """Wait while a node that is no member's yet asks to be admitted; it ends the session then."""

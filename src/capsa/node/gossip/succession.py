@@ -30,7 +30,7 @@ class TakeoverWitness(Component):
     async def run(self) -> None:
         """Look at every takeover that is not confirmed yet, until cancelled."""
         failure = "could not confirm who leads the network"
-        await PeriodicWorker(self._confirm, pause=self._timing.tick, log=_log, failure=failure).run(at_once=True)
+        await PeriodicWorker(self._confirm, pause=None, log=_log, failure=failure).run_on(self._members.ticks)
 
     async def _confirm(self) -> None:
         roster = self._members.roster

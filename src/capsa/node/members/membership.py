@@ -37,6 +37,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.floods import FloodGuard
 from capsa.node.members.offers import OFFER, OfferedHeads
 from capsa.node.members.own_chain import ChainKeeper
+from capsa.node.periodic import Ticks
 from capsa.node.state.claims import NEWEST, PageChange
 from capsa.runtime import loop_time, wait_uncancelled
 
@@ -89,6 +90,7 @@ class Members(Component):
         self._leads: tuple[str, ...] = ()
         self.changes = 0
         """Counts up whenever statements came or went."""
+        self.ticks = Ticks(self._timing.tick)
         self.on_change: Callable[[], None] = lambda: None
         """Called then, and when a record of a node that has joined again is learnt."""
         self._revoked: frozenset[NodeId] | None = None
@@ -345,6 +347,7 @@ class Members(Component):
     async def add_leads(self, addresses: Sequence[str]) -> None:
         """Add a card's addresses to the `bootstrap`; durably, if the disk takes them."""
         self._leads = tuple(dict.fromkeys((*addresses, *self._leads)))[:_LEADS_MAX]
+        self.ticks.note_change()
         try:
             await self._save_value(_LEADS, _StoredLeads(self._leads))
         except (NoSpaceError, DiskError) as error:
@@ -471,6 +474,7 @@ class Members(Component):
     def _note(self, learned: Learned) -> None:
         if learned:
             self._listed = self._orders = None
+            self.ticks.note_change()
         if learned.statements or learned.gone:
             self.changes += 1
             self._revoked = self._homes = None

@@ -96,6 +96,7 @@ class Links:
 
     def changed(self) -> None:
         """Note that a session opened or ended, a node went silent, or something was learnt."""
+        self._members.ticks.note_change()
         self._reachable = (float("-inf"), set())
 
     def silent(self, node: NodeId) -> None:

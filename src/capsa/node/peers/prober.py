@@ -94,25 +94,31 @@ class Prober(Component):
 
     async def run(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
         """Look at the table at each tick, until cancelled; `group` gets the tasks, and `each_time` is called after."""
+        self._tick(group, each_time)
+        # Two nodes that were started together would otherwise tick together, and each would ping the other.
+        await asyncio.sleep(self._timing.tick * (1 + self._config.node[0]) / 256)
         while True:
-            step = self._members.table.tick(loop_time(), self._pool.sessions)
-            for event in step.events:
-                _log.debug("node %s is %s", event.node.hex()[:8], event.state)
-                self._links.changed()
-                if event.state is NodeState.GONE:
-                    self._away.add(event.node)
-                if event.state is NodeState.GONE and event.node in self._pool.sessions:
-                    self._pool.sessions[event.node].abort(DeadlineError("The node has not answered for too long."))
-            if self._members.admitted:
-                for node in step.pings:
-                    group.create_task(self._ping(node))
-                for ask in step.asks:
-                    for helper in ask.through:
-                        group.create_task(self._ask(helper, ask))
-                if self._members.table.probing:
-                    self._close_idle()
-            each_time()
-            await asyncio.sleep(self._timing.tick)
+            self._tick(group, each_time)
+            await self._members.ticks.wait(self._members.table.next_deadline(loop_time()))
+
+    def _tick(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
+        step = self._members.table.tick(loop_time(), self._pool.sessions)
+        for event in step.events:
+            _log.debug("node %s is %s", event.node.hex()[:8], event.state)
+            self._links.changed()
+            if event.state is NodeState.GONE:
+                self._away.add(event.node)
+            if event.state is NodeState.GONE and event.node in self._pool.sessions:
+                self._pool.sessions[event.node].abort(DeadlineError("The node has not answered for too long."))
+        if self._members.admitted:
+            for node in step.pings:
+                group.create_task(self._ping(node))
+            for ask in step.asks:
+                for helper in ask.through:
+                    group.create_task(self._ask(helper, ask))
+            if self._members.table.probing:
+                self._close_idle()
+        each_time()
 
     async def _ping(self, node: NodeId) -> None:
         try:
@@ -123,7 +129,9 @@ class Prober(Component):
             self._members.table.missed(node)
             self._links.silent(node)
         finally:
-            self.tried.add(node)
+            if node not in self.tried:
+                self.tried.add(node)
+                self._members.ticks.note_change()
 
     async def _ask_whether_there(self, session: Session, nonce: bytes = b"") -> bytes:
         """Ping a node as its version understands; return its proof, if it was given a nonce and gives one."""
