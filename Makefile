@@ -10,28 +10,49 @@ PYTHON = $(shell for python in $(PYTHONS); do if $$python $(WILL_DO); then echo 
 # FLAGS=--record`.
 FLAGS =
 
+# One worker for each core that this process may use; `make test WORKERS=1` leaves the others free.
+WORKERS = $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+PARALLEL = -n $(WORKERS) --dist worksteal
+
+# The slow tests that have passed. `make test-all RESUME=1` and `make big RESUME=1` leave these out.
+JOURNAL = .venv/passed-tests.tsv
+RESUME =
+
+# `make test-changed` looks at the changes since this commit, and follows so many imports from a changed module.
+SINCE = HEAD
+DEPTH = 2
+
 # Where PYTHONDONTWRITEBYTECODE is set, each command would compile all it needs: 0.4 s, and 10 s for all tests.
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test gate steady test-all check big big-machines big-torture big-faces long \
+.PHONY: demo test gate steady test-all test-changed test-costs journal check big big-machines big-torture big-faces long \
 	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows clean
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo
 
 test: .venv/.installed-dev
-	@.venv/bin/pytest -n 2 --dist worksteal $(FLAGS)
+	@.venv/bin/pytest $(PARALLEL) $(FLAGS)
 
 # What `.ci/run` tries besides `make test`.
 gate: .venv/.installed-dev
-	@.venv/bin/pytest -m "(gate or steady) and not full and not big and not long" -n 2 --dist worksteal $(FLAGS)
+	@.venv/bin/pytest -m "(gate or steady) and not full and not big and not long" $(PARALLEL) $(FLAGS)
 
 steady: .venv/.installed-dev
-	@.venv/bin/python -m tests.steady $(FLAGS)
+	@.venv/bin/python -m tests.running.steady $(FLAGS)
 
-test-all: .venv/.installed-dev
-	@.venv/bin/pytest -m "not big and not long" -n 2 --dist worksteal $(FLAGS)
+test-all: journal
+	@.venv/bin/pytest --journal=$(JOURNAL) -m "not big and not long" $(PARALLEL) $(FLAGS)
+
+test-changed: .venv/.installed-dev
+	@.venv/bin/python -m tests.running.changed --since '$(SINCE)' --depth $(DEPTH) -m "not big and not long" $(PARALLEL) $(FLAGS)
+
+test-costs: .venv/.installed-dev
+	@.venv/bin/python -m tests.running.costs $(JOURNAL)
+
+journal: .venv/.installed-dev
+	@$(if $(filter-out 0 no,$(RESUME)),,rm -f $(JOURNAL))
 
 check: .venv/.installed-dev
 	@.venv/bin/ruff format --check .
@@ -41,22 +62,21 @@ check: .venv/.installed-dev
 	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
 		src/capsa/faces/http/page
 
-# In parts, none of which may take more than 45 minutes.
 big: test-all big-machines big-torture big-faces
 
-big-machines: .venv/.installed-dev
-	@.venv/bin/pytest -m "big and not long" tests/big $(FLAGS)
+big-machines: journal
+	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" tests/big $(FLAGS)
 
-big-torture: .venv/.installed-dev
-	@.venv/bin/pytest -m "big and not long" tests/torture $(FLAGS)
+big-torture: journal
+	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" tests/torture $(FLAGS)
 
-big-faces: .venv/.installed-dev
-	@.venv/bin/pytest -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
+big-faces: journal
+	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
 
 long: .venv/.installed-dev
 	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --only-binary atheris --editable '.[fuzz]' || \
 		echo "atheris has no wheel for this machine: the fuzz targets are fed by chance instead."
-	@.venv/bin/pytest -m long -n 2 --dist worksteal $(FLAGS)
+	@.venv/bin/pytest -m long $(PARALLEL) $(FLAGS)
 
 torture: .venv/.installed-dev
 	@.venv/bin/python -m tests.torture $(FLAGS)

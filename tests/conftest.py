@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Generator, Iterator
+from functools import cache
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, NoReturn
@@ -17,7 +18,10 @@ import pytest
 from hypothesis import settings
 
 from capsa.api.home.builds import this_build
-from tests.progress import Progress
+from capsa.core.keystore import key_file
+from capsa.testing.world.signatures import remembered_signatures
+from tests.running.journal import Journal, read_journal
+from tests.running.progress import Progress
 from tests.variants import leave_out, some
 
 _NAMES_OF_THIS_MACHINE = (None, "", "localhost")
@@ -28,12 +32,14 @@ collect_ignore = ["platform/posix" if sys.platform == "win32" else "windows"]
 collect_ignore += ["wine"]  # only `make test-windows` runs these, by naming the folder
 
 # A failed assertion in a helper module shows its values, as one in a test does.
-pytest.register_assert_rewrite(*(f"tests.{path.name}" for path in Path(__file__).parent.iterdir() if path.is_dir()))
+_PACKAGES = {f"tests.{path.name}" for path in Path(__file__).parent.iterdir() if path.is_dir()}
+pytest.register_assert_rewrite(*_PACKAGES - sys.modules.keys())
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--refuse-skips", action="store_true", help="fail the run if any test was skipped")
     parser.addoption("--fresh", type=int, metavar="SEED", help="what fresh seeds begin with (by chance)")
+    parser.addoption("--journal", type=Path, metavar="FILE", help="record passed tests, and leave out recorded ones")
 
 
 @pytest.hookimpl(trylast=True)  # once the reporter is there
@@ -46,6 +52,10 @@ def pytest_configure(config: pytest.Config) -> None:
     settings.register_profile("capsa", deadline=None, derandomize=True, max_examples=some(100))
     settings.load_profile("capsa")
     given: dict[str, int] = getattr(config, "workerinput", {})
+    if config.option.journal is not None:
+        config.pluginmanager.register(Journal(config, config.option.journal))
+        if not given and (passed := read_journal(config.option.journal)):  # a new seed could hide the failure
+            given = {"fresh": passed[-1].fresh_seed}
     if config.option.fresh is None:
         config.option.fresh = given.get("fresh") or random.SystemRandom().randrange(10**6, 10**9)
     reporter = config.pluginmanager.get_plugin("terminalreporter")
@@ -142,3 +152,11 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 def _no_router(monkeypatch: pytest.MonkeyPatch) -> None:
     """Hide this machine's router: only those in a test's own network namespaces may be asked."""
     monkeypatch.setattr("capsa.net.router.gateway.find_gateway", lambda: None)
+
+
+@pytest.fixture(autouse=True)
+def _no_repeated_cryptography(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Check each signature and stretch each passphrase once in a test, whose nodes and commands all do the same."""
+    monkeypatch.setattr(key_file, "_stretch", cache(key_file._stretch))
+    with remembered_signatures():
+        yield

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from benchmarks.scale.measuring import CUT_OFF, CUT_S, QUIET_S, Row
 from capsa.core.control.status import Peers, PeersReply
 from capsa.node.settings import Timing
-from capsa.testing.world.members import Circle, SimulatedClient
+from capsa.testing.world.members import BRISK, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 _POLL_S = 0.25
@@ -26,7 +26,7 @@ def measure(nodes: int, seed: int = 1) -> Row:
 
 async def _measure(world: World, nodes: int) -> Row:
     names = [f"n{number}" for number in range(nodes)]
-    circle = Circle(world, names)
+    circle = Circle(world, names, timing=BRISK)
     for name in names:
         circle.change(name, timing=Timing())
     sent = [0, 0]

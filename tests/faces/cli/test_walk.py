@@ -16,8 +16,9 @@ from typing import Any
 import pytest
 
 from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.demo.processes import NodeProcess, run
+from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.cli.manual.syntax import arguments_of, common_options
+from tests.faces.cli.inprocess import run
 from tests.faces.cli.networks import until_alive
 from tests.stores.bucket.service import KEY, s3_service
 

@@ -1,7 +1,6 @@
 """Watch every encryption of a run: a key and a nonce may meet only one plaintext, with one set of associated data.
 
-The ciphers stay the real ones. Signatures are watched, too, to save time: each machine of a network checks them, so
-valid ones are remembered, and nine in ten need no second check.
+The ciphers stay the real ones.
 """
 
 from __future__ import annotations
@@ -13,15 +12,15 @@ from typing import Any, Final, TypeAlias
 from unittest import mock
 
 from blake3 import blake3
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 
-from capsa.core import encryption, keys
+from capsa.core import encryption
 from capsa.core.catalog import heads
 from capsa.core.files import chunks, packs, private
 from capsa.core.ids import Buffer
 from capsa.core.wire import records
 from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.signatures import remembered_signatures
 
 Aead: TypeAlias = AESGCM | ChaCha20Poly1305
 
@@ -42,32 +41,6 @@ class _Watch:
         use = blake3(aad or b"").update(data).digest(16)
         if self._used.setdefault(key + bytes(nonce), use) != use:
             violated(Invariant.ONE_PLAINTEXT, f"a second plaintext of {len(memoryview(data))} bytes")
-
-
-class _Signatures:
-    """Replaces the class of public keys for `keys.verify`, and remembers valid signatures."""
-
-    def __init__(self) -> None:
-        self._held: set[tuple[bytes, bytes, bytes]] = set()
-
-    def from_public_bytes(self, data: bytes) -> _Signer:
-        """Replace the method of the class."""
-        return _Signer(data, self._held)
-
-
-class _Signer:
-    """A public key that remembers valid signatures."""
-
-    def __init__(self, public: bytes, held: set[tuple[bytes, bytes, bytes]]) -> None:
-        self._public = public
-        self._held = held
-
-    def verify(self, signature: bytes, data: bytes) -> None:
-        """Replace the method of the key."""
-        question = (self._public, signature, data)
-        if question not in self._held:
-            Ed25519PublicKey.from_public_bytes(self._public).verify(signature, data)
-            self._held.add(question)
 
 
 class _Watched:
@@ -108,7 +81,7 @@ def watched_ciphers() -> Iterator[None]:
         aeads = {suite: watching(make) for suite, make in encryption._AEADS.items()}
         patches.enter_context(mock.patch.dict(encryption._AEADS, aeads))
         patches.enter_context(mock.patch.object(chunks, "reseal_into", compare))
-        patches.enter_context(mock.patch.object(keys, "Ed25519PublicKey", _Signatures()))
+        patches.enter_context(remembered_signatures())
         for module in _NAMED_IN:
             patches.enter_context(mock.patch.object(module, "AESGCM", watching(AESGCM)))
         yield

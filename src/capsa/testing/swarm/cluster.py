@@ -26,7 +26,7 @@ from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.faults import Faults
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import TIMING, Circle, Member
+from capsa.testing.world.members import BRISK, TIMING, Circle, Member
 from capsa.testing.world.sources import dice
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import Host, World
@@ -58,7 +58,7 @@ class Cluster:
         self._wrap = wrap
         devices = dict(plan.devices)
         names = [name for name in plan.homes if name not in devices]
-        self.circle = Circle(world, names, bare=plan.bare, copies=plan.copies)
+        self.circle = Circle(world, names, bare=plan.bare, copies=plan.copies, timing=BRISK)
         for name, owner in plan.devices:
             self.circle.add(self.circle.another(name, of=owner, via=names[0]))
         for name, batch_rate in zip(plan.homes, cycle(BATCH_RATES)):

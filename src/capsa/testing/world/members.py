@@ -43,7 +43,10 @@ T = TypeVar("T")
 
 SHAPE: Final = Shape(chunk_size=1024, fanout=4, inline_max=512, pack_size=3072, cut_size=256)
 """Small, so that a tree of several levels has only a few kilobytes."""
-TIMING: Final = Timing(replicate=2.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
+TIMING: Final = Timing(tick=4.0, sync=30.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
+"""Idle time is cheap with this timing. With longer ticks, a quiet node would be suspected before it was pinged."""
+BRISK: Final = Timing(replicate=2.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
+"""The ticks and the gossip of a real node, for tests of how soon something happens."""
 PAGE_SIZE: Final = 1000
 """Above all pages of such trees, and below a chunk."""
 SEGMENT_SIZE: Final = 32 * 1024
@@ -156,8 +159,11 @@ class Circle:
     Those in `bare` have no room for others' blocks. All but the founder are given its address alone.
     """
 
-    def __init__(self, world: World, names: Sequence[str], *, bare: Sequence[str] = (), copies: int = 3) -> None:
+    def __init__(
+        self, world: World, names: Sequence[str], *, bare: Sequence[str] = (), copies: int = 3, timing: Timing = TIMING
+    ) -> None:
         self._world = world
+        self._timing = timing
         self._entropy = SeededEntropy(world.seed, "circle")
         self._commands: dict[str, list[Host]] = {name: [] for name in names}
         self.seeds: dict[bytes, bytes] = {}
@@ -263,7 +269,7 @@ class Circle:
             credentials=(self._founding, *credentials),
             segment_size=SEGMENT_SIZE,
             page_size=PAGE_SIZE,
-            timing=TIMING,
+            timing=self._timing,
         )
         return Member(keys, device, config)
 
