@@ -245,6 +245,7 @@ class Book:
                 if (put.content in contents) is (put.status is PutStatus.REMOVED):
                     put.status = PutStatus.OPEN
         self._excuse_lost_removals(look, known)
+        self._excuse_former_members(look)
         self._snapshots = self._whole_snapshots(look)
 
     def _excuse_lost_removals(self, look: Look, known: list[Knowledge]) -> None:
@@ -255,6 +256,19 @@ class Book:
         with_drive = self._cast.oracle.look([*known, Knowledge(self._on_drive())])
         for key in self.ledger.keys:
             listed = {self.contents[one.digest] for one in look.view(key).versions if with_drive.has(one)}
+            for put in self.ledger.puts(key):
+                if put.status is PutStatus.REMOVED and put.content in listed:
+                    put.status = PutStatus.OPEN
+
+    def _excuse_former_members(self, look: Look) -> None:
+        """Allow for a file whose removal no member has any more, and that an old catalog at a former member lists."""
+        cast = self._cast
+        if not (former := sorted(cast.revoked - cast.lost)):
+            return
+        with_former = cast.look([*cast.members, *former])
+        for key in self.ledger.keys:
+            versions = (one for one in with_former.view(key).versions if one not in look.view(key).removed)
+            listed = {self.contents[one.digest] for one in versions if with_former.has(one)}
             for put in self.ledger.puts(key):
                 if put.status is PutStatus.REMOVED and put.content in listed:
                     put.status = PutStatus.OPEN

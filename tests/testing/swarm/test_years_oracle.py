@@ -1,0 +1,56 @@
+"""The oracle of the workload of years accepts rare outcomes that the manual allows. Each story runs step by step."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from unittest import mock
+
+import pytest
+
+from capsa.testing.swarm.ledger import PutStatus
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command
+from capsa.testing.swarm.years.files import Files
+from capsa.testing.swarm.years.life import live_years
+from capsa.testing.swarm.years.plans import YearsPlan
+from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.verdicts import Verdicts
+
+pytestmark = pytest.mark.full
+
+
+def play(steps, *, desks=("home",), friends=("ben",)):
+    """Run the steps in a network in which each friend holds a copy, and check that no invariant is violated."""
+
+    class Life:
+        def __init__(self, world, plan, scratch, reached, done):
+            self.cast = Cast(world, plan, scratch, reached)
+            self.story = self.cast.story
+
+        async def live(self):
+            cast, book = self.cast, Book(self.cast)
+            await cast.gather()
+            await steps(cast, book, Troubles(cast, book, Verdicts(cast, book)), random.Random(1))
+
+    account = live_years(YearsPlan(1, len(friends), desks, friends, one_folder=True, acts=()), Life)
+    assert not account.invariant, account.found
+
+
+def test_a_removed_file_may_be_listed_on_a_former_members_disk_once_its_removal_is_lost():
+    async def steps(cast, book, troubles, chance):
+        files = Files(cast, book)
+        assert await files.put(Command("home1"), chance)
+        await asyncio.sleep(HEARD_SECONDS)
+        await cast.cut_power("cat")
+        assert await troubles.revoke_one(Command("home1"), "cat")
+        [put] = book.ledger.puts(key := book.ledger.keys[0])
+        with mock.patch.object(chance, "sample", return_value=[key]):
+            assert await files.remove(Command("home1"), chance)
+        await troubles.lose(Command("home1"), chance)
+        assert put.status is PutStatus.REMOVED, "ben still has the removal"
+        assert await troubles.wipe(Command("ben"), chance)
+        assert cast.look(["ben", "cat"]).view(key).current
+        book.check()
+
+    play(steps, friends=("ben", "cat"))
