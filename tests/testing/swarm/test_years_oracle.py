@@ -9,6 +9,7 @@ from unittest import mock
 import pytest
 
 from capsa.testing.swarm.ledger import PutStatus
+from capsa.testing.swarm.violations import ViolationError
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command
 from capsa.testing.swarm.years.files import Files
@@ -54,3 +55,24 @@ def test_a_removed_file_may_be_listed_on_a_former_members_disk_once_its_removal_
         book.check()
 
     play(steps, friends=("ben", "cat"))
+
+
+def test_an_unchanged_file_may_rely_on_a_lost_computer_until_that_is_revoked():
+    async def steps(cast, book, troubles, chance):
+        def report_unchanged():
+            book.acknowledge_unchanged(key, book.begin_put("home2", key, book.ledger.puts(key)[0].content))
+
+        assert await Files(cast, book).put(Command("home1"), chance)
+        await asyncio.sleep(HEARD_SECONDS)
+        key = book.ledger.keys[0]
+        await troubles.lose(Command("home1"), chance)
+        assert await troubles.recover("home")
+        assert await troubles.wipe(Command("ben"), chance)
+        report_unchanged()
+        book.check()
+        assert await troubles.revoke_one(Command("home2"), "home1")
+        report_unchanged()
+        with pytest.raises(ViolationError, match="has lost"):
+            book.check()
+
+    play(steps)

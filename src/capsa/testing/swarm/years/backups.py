@@ -140,7 +140,7 @@ class Backups:
                 f"  {home} made snapshot {snapshot.id[:8]}: {snapshot.files} files, {snapshot.lacking} lack copies"
             )
         for key, put in puts.items():  # a run does not tell which files it found unchanged
-            book.ledger.acknowledge(key, put, now(), unchanged=True)
+            book.acknowledge_unchanged(key, put)
         # A snapshot shows the current versions, and in these plans another command may replace them meanwhile.
         is_contested = cast.is_concurrent and (cast.plan.one_folder or cast.plan.has(Does.STEAL))
         if snapshot is not None and not snapshot.partial and not is_contested:

@@ -85,6 +85,22 @@ class Book:
         elif not stored.unchanged:  # else it goes by receipts that may be older than a loss
             self.complete.append(Acknowledged(stored.key, put, stored.copies.durable))
 
+    def acknowledge_unchanged(self, key: str, put: Put) -> None:
+        """Note that a backup has included a file, which it may have found unchanged.
+
+        A lost computer counts as offline until it is revoked. If only such computers have another computer's version
+        of the file, that version is not known to be lost, so the backup need not store the file again.
+        """
+        cast = self._cast
+        self.ledger.acknowledge(key, put, now(), unchanged=True)
+        if not (offline := [home for home in sorted(cast.lost) if not cast.knows_revoked(put.device, home)]):
+            return
+        look, with_offline = cast.look(cast.members), cast.look([*cast.members, *offline])
+        equal = [one for one in look.view(key).versions if self.contents[one.digest] == put.content]
+        is_elsewhere = all(one.dot.device != cast.node(put.device) and not look.has(one) for one in equal)
+        if is_elsewhere and any(map(with_offline.has, equal)):
+            put.status = PutStatus.OPEN
+
     @contextmanager
     def removing(self, home: str, keys: Collection[str], of: Collection[str]) -> Iterator[dict[str, Removal]]:
         """Note that, within this context, a command may remove what the computers in `of` stored under some keys."""
