@@ -8,8 +8,13 @@ from unittest import mock
 
 import pytest
 
+from capsa.api.files.remove import remove
+from capsa.api.schedule.folders import backup
+from capsa.client.catalog.versions import version_id
+from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.ledger import PutStatus
 from capsa.testing.swarm.violations import ViolationError
+from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command
 from capsa.testing.swarm.years.files import Files
@@ -76,3 +81,27 @@ def test_an_unchanged_file_may_rely_on_a_lost_computer_until_that_is_revoked():
             book.check()
 
     play(steps)
+
+
+def test_a_mirror_may_keep_a_file_whose_version_from_another_computer_is_removed_during_the_backup():
+    async def steps(cast, book, troubles, chance):
+        async def back_up_and_remove(connection, *arguments):
+            summary = await backup(connection, *arguments)
+            _, theirs = cast.look(cast.members).view(key).versions
+            await remove(connection, key, version=version_id(theirs), recursive=False, expected=None)
+            return summary
+
+        backups, key = Backups(cast, book), "kanarie/kanarie 0"
+        for number, home in enumerate(("work1", "home1")):
+            (path := backups.folder(home).path).mkdir(parents=True)
+            for name in ("kanarie 0", "kanarie 1"):
+                (path / name).write_bytes(content(number, 700))
+            assert await backups.by_hand(Command(home), chance, change=False)
+            await asyncio.sleep(HEARD_SECONDS)
+        (path / "kanarie 0").unlink()
+        backups.folder("home1").deleted.add(key)
+        with mock.patch("capsa.testing.swarm.years.backups.backup", back_up_and_remove):
+            assert await backups.by_hand(Command("home1"), chance, change=False)
+        assert [one.dot.device for one in cast.look(cast.members).view(key).versions] == [cast.node("home1")]
+
+    play(steps, desks=("home", "work"))

@@ -258,6 +258,9 @@ class Backups:
             files, devices = folder.read(), {cast.node(how.home), *cast.predecessors(how.home)}
             puts = {key: book.begin_put(how.home, key, data) for key, data in files.items()}
             had = {key: folder.had.pop(key) for key in (*files, *folder.deleted) if key in folder.had}
+            # The mirror may decide to keep a file just before another computer's version of it is removed.
+            shared = self._find_shared(how.home, folder.deleted & had.keys(), devices)
+            had = {key: data for key, data in had.items() if key not in shared}
             with book.removing(how.home, sorted(folder.deleted), of={how.home, *cast.revoked}):
                 if not await store(connection, folder, puts) or self._is_restoring(how.home):  # then deletions wait
                     return False
@@ -268,6 +271,14 @@ class Backups:
 
         async with self._turns[how.home]:
             return await cast.command(how, work) is True
+
+    def _find_shared(self, home: str, keys: Set[str], devices: Set[NodeId]) -> set[str]:
+        """Return those keys under which a computer lists a version that none of these devices stored."""
+        if not keys:
+            return set()
+        cast = self._cast
+        look = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
+        return {key for key in keys if any(one.dot.device not in devices for one in look.view(key).versions)}
 
     def _check_gone(self, home: str, deleted: Mapping[str, bytes], devices: Set[NodeId]) -> None:
         """Check that a mirror has removed the files that were deleted, unless another computer has a say in them."""
