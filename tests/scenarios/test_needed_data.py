@@ -61,6 +61,7 @@ from capsa.core.snapshots.rules import COMPLETE, KeepRules
 from capsa.core.snapshots.runs import PINNED
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.node.blocks.pause import Pause
+from capsa.node.copies.inventories import fetch_parts
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.store.refill import Refiller
@@ -688,6 +689,29 @@ def test_the_next_backup_stores_a_lost_pack_again_and_repairs_earlier_snapshots(
         await net.check_restores()
         assert (await net.health()).safety == "safe"
         assert not (await net.at("ben", lambda home: ask_status(home.link))).damaged
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("delay", [30, 1000], ids=["the search ends soon", "a member holds the search up"])
+def test_a_backup_just_after_a_revocation_waits_a_while_to_learn_which_files_are_lost(among, monkeypatch, delay):
+    async def fetch_late(*arguments, **options):
+        await asyncio.sleep(delay)
+        async for part in fetch_parts(*arguments, **options):
+            yield part
+
+    monkeypatch.setattr("capsa.node.copies.inheritance_search.fetch_parts", fetch_late)
+
+    @among()
+    async def story(net):
+        net.write(mailbox=200_000, note=3000)
+        await net.back_up()
+        await net.add("laptop", of="ann", capacity=0)
+        await net.switch_off("laptop")
+        await net.rot((await net.version("mailbox")).root)
+        await net.at("ann", verify_copies, deep=True)
+        await net.at("ann", revoke, net.node("laptop"), now=True)
+        await net.back_up()
+        assert await net.can_read("ann", "docs/mailbox") == (delay == 30)
 
 
 @pytest.mark.full

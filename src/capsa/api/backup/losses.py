@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
+from typing import Final
+
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
+from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.copies.grades import Grade
+
+_SEARCH_SECONDS: Final = 60.0
+"""How long a backup waits for the search for a revoked computer's files. One slow member can delay it for an hour."""
 
 
 class Losses(Struct, frozen=True):
@@ -30,6 +38,12 @@ async def find_losses(connection: HomeConnection, last: StoredSnapshot | None) -
     summary = await glance_at_summary(connection.link)
     if summary.suspects_loss and summary.current is None:
         await count_needed(connection)
+        summary = await glance_at_summary(connection.link)
+    if summary.searching and summary.count and summary.count.of(Grade.UNKNOWN):
+        # After a revocation, no file counts as lost until the members were asked, so it would not be stored again.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_SEARCH_SECONDS):
+                await wait_for_inheritance(connection.link)
         summary = await glance_at_summary(connection.link)
     count = summary.current
     if count and count.damaged and not count.of(Grade.UNKNOWN, Grade.LOST) and last and last.id not in count.damaged:
