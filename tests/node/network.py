@@ -353,13 +353,13 @@ class Network:
 
 
 @asynccontextmanager
-async def live(root: Path, names: str = "ann", *, copies: int = 2) -> AsyncIterator[Network]:
+async def live(root: Path, names: str = "ann", *, copies: int = 2, timing: Timing = FAST) -> AsyncIterator[Network]:
     """A network of these members, all up and acquainted; everything ends with the context."""
     async with asyncio.TaskGroup() as tasks:
         network = Network(root, tasks, copies=copies)
         try:
             for name in names.split():
-                await network.up(name)
+                await network.up(name, timing=timing)
             await network.acquainted(*names.split())
             yield network
         finally:

@@ -6,11 +6,12 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.core.control.status import Balance, BalanceReply
 from capsa.node.settings import Timing
-from tests.node.network import FAST, Client, Network, live, noise, until, write
+from tests.node.network import FAST, PATIENCE_SECONDS, Client, Network, live, noise, until, write
 
 
 def timing(repair_after: float) -> Timing:
@@ -82,7 +83,9 @@ async def test_what_a_holder_keeps_away_for_too_long_is_sent_to_others(tmp_path:
 @pytest.mark.gate
 async def test_a_holder_that_comes_back_without_its_copies_is_given_them_again(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(30_000))
-    async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
+    # With the usual timeout, the put would go on without bob if a busy disk stalled for five seconds.
+    patient = replace(FAST, transfer=PATIENCE_SECONDS)
+    async with live(tmp_path, "ann bob", copies=1, timing=patient) as network, network.client("ann") as ann:
         assert (await ann.put(source, "film.bin")).durable == 2
         await network.down("bob")
         for file in ("store", "state.db"):
