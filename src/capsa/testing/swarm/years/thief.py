@@ -20,6 +20,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head
+from capsa.core.catalog.old_heads import by_device
 from capsa.core.files.caps import Cap
 from capsa.core.snapshots.differences import content_of
 from capsa.testing.swarm.violations import Invariant, violated
@@ -39,6 +40,8 @@ class _Past(Struct, frozen=True):
     at: float
     friends: dict[str, Knowledge]
     all: Look
+    is_overtaken: bool
+    """Whether a head of the `friends` was followed by two more at once. Holders keep two heads of each second."""
 
 
 class Thief:
@@ -57,7 +60,8 @@ class Thief:
         time, at = cast.host(how.home).clock.now() + 0.5, now()
         friends = {one: cast.knowledge(one) for one in cast.friends}
         await asyncio.sleep(2)  # heads are dated to the second
-        self._past = _Past(time, at, friends, cast.look(cast.homes))
+        is_overtaken = any(_is_overtaken(known, cast.knowledge(one)) for one, known in friends.items())
+        self._past = _Past(time, at, friends, cast.look(cast.homes), is_overtaken)
 
         async def remove(connection: HomeConnection) -> None:
             async for _ in Removal(["."], version=None, recursive=True, from_snapshots=True).run(connection):
@@ -92,6 +96,9 @@ class Thief:
             outcome = await cast.command(how, work)
         is_calm = cast.busy_until(home) < begun and heads == self._heads_of_others(home)
         in_time = cast.host(home).clock.now() + 1 < past.time + cast.timing.bin
+        failures = outcome if isinstance(outcome, list) else []
+        if past.is_overtaken and any(one.key.startswith("computer ") for one in failures):
+            return True  # the command has said that it had to use an earlier catalog
         if is_calm and in_time and outcome is not None and cast.answers(home, since=begun):
             self._check(home, past, self._witnessed(past, begun), outcome)
         return isinstance(outcome, list)
@@ -136,6 +143,11 @@ class Thief:
         if wanted:
             cast.reached.note(Seen.SNAPSHOT_BACK)
         book.check()
+
+
+def _is_overtaken(earlier: Knowledge, later: Knowledge) -> bool:
+    sequences = {heads[0].device: heads[0].sequence for heads in by_device(earlier.heads)}
+    return any(head.sequence >= sequences.get(head.device, head.sequence) + 2 for head in later.heads)
 
 
 def _snapshots(look: Look) -> set[tuple[int, str, frozenset[tuple[str, Cap]]]]:
