@@ -10,7 +10,7 @@ from capsa.core.claims import ClaimItem, make_part, make_release
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.ids import ClaimId, block_id
-from capsa.testing.world.members import TIMING, Circle, SimulatedClient
+from capsa.testing.world.members import BRISK, Circle, SimulatedClient
 from capsa.testing.world.world import World
 
 YEAR = 365 * 86400
@@ -29,7 +29,7 @@ class Keepers:
         self._copies = copies
         self._claims = 0
         for name in names:
-            self.circle.change(name, timing=replace(TIMING, tick=4.0, sync=30.0, collect=ROUND, bin=BIN))
+            self.circle.change(name, timing=replace(BRISK, tick=4.0, sync=30.0, collect=ROUND, bin=BIN))
 
     def clock(self, name: str, offset: float) -> None:
         """Set a machine's clock wrong by so many seconds, from now on."""

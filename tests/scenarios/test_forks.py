@@ -52,6 +52,7 @@ async def begin(world: World) -> tuple[Circle, SimDisk]:
     await circle.gather()
     await circle.put("ann", {"common": b"common", "ended": b"ended"})
     await settle_again(circle, "desk", of="ann", via="ben")
+    await circle.met("ann", "desk")  # a write's dot tells whether its computer knew of a second one
     await circle.host("ann").stop()
     return circle, copy_disk(world, circle.host("ann").disk)
 

@@ -417,6 +417,7 @@ def test_a_small_heir_leaves_a_large_inheritance_to_the_members():
         disk = circle.host("laptop").disk
         free, total = disk.space()
         disk.capacity = (total - free) * 10 // 9 + 360_000
+        await estate.status()  # has the node measure its free space again
         estate.world.network.narrow("ben", ["cat"], 20_000)
         await estate.revoke()
         await circle.completed("laptop", within=SETTLED)
