@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.api.snapshots.count import count_needed
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import glance_at_summary
@@ -17,6 +18,8 @@ from capsa.core.copies.grades import Grade
 
 _SEARCH_SECONDS: Final = 60.0
 """How long a backup waits for the search for a revoked computer's files. One slow member can delay it for an hour."""
+_CATCHING_UP_SECONDS: Final = 120.0
+"""How long it waits for a node that was restored from a disk image, which begins to catch up after a minute."""
 
 
 class Losses(Struct, frozen=True):
@@ -36,6 +39,9 @@ async def glance_at_losses(connection: HomeConnection) -> Losses:
 async def find_losses(connection: HomeConnection, last: StoredSnapshot | None) -> Losses:
     """Find out what is affected by the losses that the node suspects; `last` is the folder's last snapshot."""
     summary = await glance_at_summary(connection.link)
+    if summary.marks.interference and connection.facts.serving:
+        await _wait_until_caught_up(connection)
+        summary = await glance_at_summary(connection.link)
     if summary.suspects_loss and summary.current is None:
         await count_needed(connection)
         summary = await glance_at_summary(connection.link)
@@ -49,3 +55,10 @@ async def find_losses(connection: HomeConnection, last: StoredSnapshot | None) -
     if count and count.damaged and not count.of(Grade.UNKNOWN, Grade.LOST) and last and last.id not in count.damaged:
         return Losses(are_old=True)
     return Losses(summary.suspects_loss)
+
+
+async def _wait_until_caught_up(connection: HomeConnection) -> None:
+    """Let an old disk image learn which claims it has released since, so that the snapshot does not rely on them."""
+    async for _ in looks(_CATCHING_UP_SECONDS):
+        if not ((await ask_unfinished(connection.link)).catching_up and (await ask_status(connection.link)).alive):
+            return
