@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from datetime import UTC, datetime
 from unittest.mock import AsyncMock
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.api.catalog.conflicts import acknowledge_conflicts
 from capsa.api.copies.holders import find_holders
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
+from capsa.api.files.bin import restore_at
 from capsa.api.files.remove import remove
 from capsa.api.health.verdict import assess
 from capsa.api.results import Copies
@@ -21,6 +24,7 @@ from capsa.core.health.files import Safety
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.store.refill import Refiller
+from capsa.testing.swarm.servers import cast
 from capsa.testing.swarm.servers.cast import Servers, ask_everything
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.world import simulate
@@ -180,7 +184,7 @@ def test_a_lost_writer_is_named_if_no_node_can_take_the_place_of_its_local_copy(
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seconds", [0, 320])
+@pytest.mark.parametrize("seconds", [0, 200])
 def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_yet(in_cluster, monkeypatch, seconds):
     async def send_slowly(*arguments, send=Replicator._send_missing):
         await asyncio.sleep(seconds)
@@ -198,5 +202,32 @@ def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_ye
         monkeypatch.setattr(Replicator, "_send_missing", send_slowly)
         report = await servers.command("n2", lambda home: verify_copies(home, repair=True))
         assert (list(report.lacking), report.left) == (["a"], 0)
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+def test_holders_that_were_off_do_not_vouch_for_a_catalog_that_may_have_expired(in_cluster, monkeypatch):
+    monkeypatch.setattr(cast, "_QUICK", replace(cast._QUICK, bin=200.0, collect=30.0))
+
+    async def story(servers, circle):
+        async def go_back(home):
+            return [one.error.message async for one in restore_at(home, moment)]
+
+        await circle.put("n1", {"a": b"a"})
+        await servers.catch_up()
+        servers.split("n1")
+        await circle.put("n1", {"b": b"b"})
+        await asyncio.sleep(130)
+        moment = datetime.fromtimestamp(servers.host("n1").clock.now(), UTC)
+        await asyncio.sleep(130)
+        await servers.command("n1", lambda home: remove(home, "b", version=None, recursive=False, expected=None))
+        await asyncio.sleep(900)
+        servers.split()
+        await servers.catch_up()
+        for home in ("n1", "n2"):
+            [message] = await servers.command(home, go_back)
+            assert "may have expired" in message
+            await circle.cut_power(home)
 
     in_cluster(story)

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final
 
 from capsa.errors import CapsaError
@@ -26,7 +27,8 @@ class Ticks:
 
     def note_change(self) -> None:
         """Have all jobs run at their next tick."""
-        self._changed_at = loop_time()
+        with suppress(RuntimeError):  # without an event loop, no job is running
+            self._changed_at = loop_time()
         self._changed.set()
         self._changed.clear()
 

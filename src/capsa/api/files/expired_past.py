@@ -35,8 +35,10 @@ async def find_expired(
     added = roster.devices_added(connection.home.owner)
     errors: dict[NodeId, NotFoundError] = {}
     if before <= ripe:
-        current += await _find_last_heads(connection)
-        replaced = [head for head in find_replaced(past.heads, current) if head.device != connection.home.node]
+        # These include the computers whose catalogs this one has taken over.
+        current += await _find_heads_here(connection, connection.clock.now() + _DAY_SECONDS)
+        own = [head for head in await _find_heads_here(connection, before) if head.device == connection.home.node]
+        replaced = [head for head in find_replaced(past.heads, current) if head not in own]
         for head in replaced if replaced and not await _is_kept(connection, before, ripe, nodes) else ():
             errors[head.device] = NotFoundError(
                 f"Its catalog from {show_moment(head.created)} is used, but a later one may have expired.",
@@ -51,10 +53,9 @@ async def find_expired(
     return [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
 
 
-async def _find_last_heads(connection: HomeConnection) -> list[Head]:
-    """Return the last heads that this computer has seen, also of the computers whose catalogs it has taken over."""
-    request = FindOldHeads(int(connection.clock.now()) + _DAY_SECONDS, (connection.home.node,))
-    reply = await connection.link.ask(request, OldHeads)
+async def _find_heads_here(connection: HomeConnection, before: float) -> list[Head]:
+    """Return the last heads before a Unix time that this computer has kept itself."""
+    reply = await connection.link.ask(FindOldHeads(int(before), (connection.home.node,)), OldHeads)
     return [Head.parse(signed, connection.home.network) for signed in reply.heads]
 
 

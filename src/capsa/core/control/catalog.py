@@ -195,4 +195,4 @@ class CheckPast(Message, frozen=True, array_like=True):
 class PastChecked(Message, frozen=True, array_like=True):
     code = 258
     is_kept: bool
-    """Whether at least one of them has those heads, and none may have given up later ones."""
+    """Whether their writers or a target have those heads, and no node or target may have given up later ones."""

@@ -109,12 +109,19 @@ class BinHandlers(Component):
         return OldHeads(fitting([head.signed for head in heads] for heads in devices), first), ()
 
     async def _check_past(self, session: Session, message: CheckPast, payload: memoryview) -> Answer:
-        """This node is no witness itself: it may have been off while later heads came and expired."""
-        nodes = [node for node in self._links.within_reach() if not message.nodes or node in message.nodes]
-        answers = await concurrently(self._ask_heads(node, message.before) for node in (self._config.node, *nodes))
-        devices = {head.device for heads, _ in answers for head in heads}
-        witnesses = (heads for heads, first in answers[1:] if 0 < first <= message.ripe)
-        kept = [devices == {head.device for head in heads} for heads in witnesses]
+        """Let only the writers and the targets vouch: a holder may have been off while later heads came and expired."""
+        me = self._config.node
+        nodes = [me, *(node for node in self._links.within_reach() if not message.nodes or node in message.nodes)]
+        answers = await concurrently(self._ask_heads(node, message.before) for node in nodes)
+        known = {
+            node: {head.device for head in heads}
+            for node, (heads, first) in zip(nodes, answers, strict=True)
+            if 0 < first <= message.ripe
+        }
+        devices = set[NodeId]().union(*known.values())
+        if any(some != devices for some in known.values()):  # that node has given up heads of that time
+            return PastChecked(False), ()
+        kept = [True] if devices and devices <= known.keys() else []
         if self._targets and not message.nodes:
             kept += await self._targets.reach_back(message.before, message.ripe)
         return PastChecked(bool(kept) and all(kept)), ()

@@ -96,28 +96,25 @@ class Verifier(Component):
     async def _repairs(self, session: Session, message: Repairs, payload: memoryview) -> Answer:
         if self._orphaned:
             self._orphaned = False
-            if not await self._repair_elsewhere():
-                self._orphaned = True  # the command asks again
-        return RepairsReply(self._replicator.hurrying or self._orphaned, len(self._placement.takers())), ()
+            await self._repair_elsewhere()
+        return RepairsReply(self._replicator.hurrying, len(self._placement.takers())), ()
 
-    async def _repair_elsewhere(self) -> bool:
+    async def _repair_elsewhere(self) -> None:
         """Have the missing copies of what another device stored made: by that device, or else by the holders.
 
-        Returns whether the owner's other computers have finished. Other members are waited for only once.
+        If that takes long, the command counts the copies in between, and asks again as long as their number grows.
         """
-        requests = {}
         with suppress(TimeoutError):
             async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
                 group.create_task(self._orphans.hurry(self._config.owner))
                 for node in self._liveness.present():
                     if self._peers.features.can(node, REPAIR):
-                        requests[node] = group.create_task(self._ask_to_repair(node))
-        return not any(requests[node].cancelled() for node in self._peers.members.other_computers() & requests.keys())
+                        group.create_task(self._ask_to_repair(node))
 
     async def _ask_to_repair(self, node: NodeId) -> None:
         with suppress(CapsaError):  # it is of an earlier version, or went away
             session = await self._peers.links.session(node)
-            await session.call(RepairCopies(), timeout=None)
+            await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
 
     # --- what this home stored
 

@@ -33,7 +33,10 @@ from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.survey import Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.runtime import wait_at_most
 
+_STALL_SECONDS: Final = 300.0
+"""If no part is finished for so long, a repair for another computer goes on without being waited for."""
 _log = logging.getLogger(__name__)
 _GAVE_UP_SECONDS: Final = 24 * 3600.0
 
@@ -140,7 +143,8 @@ class Replicator(Component):
         self.hurry(await self._on_disk(self._copies.under_replicated_parts))
         while self._hurried:
             self._has_attended.clear()
-            await self._has_attended.wait()
+            if not await wait_at_most(_STALL_SECONDS, self._has_attended):
+                return
 
     @property
     def hurrying(self) -> bool:

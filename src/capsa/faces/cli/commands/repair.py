@@ -47,8 +47,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         if report.takers >= report.wanted - 1:
             why = (
                 "a node did not take them ('capsa status' names those without space for you), or the computer that "
-                "stored them is offline or paused. Try again later, or fetch offloaded files back with "
-                "'capsa offload --undo'"
+                "stored them is offline, paused or still sending. Try again later, or fetch offloaded files back "
+                "with 'capsa offload --undo'"
             )
         screen.note(f"{count_of(left, 'block still lacks', 'blocks still lack')} copies: {why}.")
     if report.renewed:
