@@ -14,9 +14,11 @@ FLAGS =
 WORKERS = $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 PARALLEL = -n $(WORKERS) --dist worksteal
 
-# The slow tests that have passed. `make test-all RESUME=1` and `make big RESUME=1` leave these out.
-JOURNAL = .venv/passed-tests.tsv
+# Each part of `make big` records its tests that have passed. With RESUME=1, it leaves these out.
 RESUME =
+JOURNALS = .venv/passed-*.tsv
+JOURNAL = .venv/passed-$@.tsv
+FORGET = $(if $(filter 1 yes true,$(RESUME)),:,rm -f)
 
 # `make test-changed` looks at the changes since this commit, and follows so many imports from a changed module.
 SINCE = HEAD
@@ -26,7 +28,7 @@ DEPTH = 2
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test gate steady test-all test-changed test-costs journal check big big-machines big-torture big-faces long \
+.PHONY: demo test gate steady test-all test-changed test-costs new-journals check big big-machines big-torture big-faces long \
 	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows clean
 
 demo: .venv/.installed
@@ -42,17 +44,15 @@ gate: .venv/.installed-dev
 steady: .venv/.installed-dev
 	@.venv/bin/python -m tests.running.steady $(FLAGS)
 
-test-all: journal
+test-all: .venv/.installed-dev
+	@$(FORGET) $(JOURNAL)
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "not big and not long" $(PARALLEL) $(FLAGS)
 
 test-changed: .venv/.installed-dev
 	@.venv/bin/python -m tests.running.changed --since '$(SINCE)' --depth $(DEPTH) -m "not big and not long" $(PARALLEL) $(FLAGS)
 
 test-costs: .venv/.installed-dev
-	@.venv/bin/python -m tests.running.costs $(JOURNAL)
-
-journal: .venv/.installed-dev
-	@$(if $(filter-out 0 no,$(RESUME)),,rm -f $(JOURNAL))
+	@.venv/bin/python -m tests.running.costs $(JOURNALS)
 
 check: .venv/.installed-dev
 	@.venv/bin/ruff format --check .
@@ -62,15 +62,22 @@ check: .venv/.installed-dev
 	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
 		src/capsa/faces/http/page
 
-big: test-all big-machines big-torture big-faces
+big: new-journals test-all big-machines big-torture big-faces
 
-big-machines: journal
+# A part that is never reached must not keep the journal of an earlier run.
+new-journals:
+	@$(FORGET) $(JOURNALS)
+
+big-machines: .venv/.installed-dev
+	@$(FORGET) $(JOURNAL)
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" tests/big $(FLAGS)
 
-big-torture: journal
+big-torture: .venv/.installed-dev
+	@$(FORGET) $(JOURNAL)
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" tests/torture $(FLAGS)
 
-big-faces: journal
+big-faces: .venv/.installed-dev
+	@$(FORGET) $(JOURNAL)
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
 
 long: .venv/.installed-dev

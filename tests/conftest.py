@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import random
+import shlex
 import socket
 import subprocess
 import sys
@@ -83,7 +84,7 @@ def fresh_seed(pytestconfig: pytest.Config) -> int:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
     if report.failed and "fresh_seed" in getattr(item, "fixturenames", ()):
-        repeat = f"make test-all FLAGS='--fresh {item.config.option.fresh} \"{item.nodeid}\"'"
+        repeat = f".venv/bin/pytest -m '' --fresh {item.config.option.fresh} {shlex.quote(item.nodeid)}"
         report.sections.append(("To have the same seeds again", repeat))
     return report
 

@@ -64,6 +64,7 @@ def until(holds: Callable[[], object], what: str) -> None:
     give_up = time.monotonic() + _GIVE_UP_SECONDS
     while not holds():
         assert time.monotonic() < give_up, f"still waiting for {what}"
+        time.sleep(0.2)
 
 
 def unpack(archive: bytes, folder: Path) -> None:

@@ -12,12 +12,14 @@ import ast
 import subprocess
 import sys
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 COMMANDS = "capsa.faces.cli.commands"
 FRONT_DOORS = {"capsa", "capsa.faces.cli"}
 """These lead to all modules, and so say nothing about what a test is for."""
+OTHER_FOLDERS = {"examples": "tests/examples", "docs": "tests", "src/capsa/faces/http/page": "tests/browser"}
+"""The folders of the tests for files that no test imports."""
 
 
 def module_of(path: Path) -> str:
@@ -44,7 +46,7 @@ def names_used_by(root: Path, path: Path) -> Iterator[str]:
         yield module_of(Path("capsa", *path.parts[1:-1], path.name.removeprefix("test_")))
 
 
-def select_tests(root: Path, changed: Iterable[Path], depth: int) -> list[Path]:
+def select_tests(root: Path, changed: Sequence[Path], depth: int) -> list[Path]:
     """Return the test files for some changed files. All paths are relative to the repository's `root`."""
     paths = [path.relative_to(root) for top in ("src", "benchmarks", "tests") for path in (root / top).rglob("*.py")]
     users = defaultdict[str, set[str]](set)
@@ -53,6 +55,7 @@ def select_tests(root: Path, changed: Iterable[Path], depth: int) -> list[Path]:
             users[name].add(module_of(path))
     affected = {module_of(path) for path in changed if path.suffix == ".py"}
     mirrors = {Path("tests", *name.split(".")[1:-1]) for name in affected if name.startswith("capsa.")}
+    mirrors |= {Path(tests) for top, tests in OTHER_FOLDERS.items() for path in changed if path.is_relative_to(top)}
     for _ in range(depth):
         affected |= {user for name in affected for user in users[name]} - FRONT_DOORS
     while more := {user for name in affected for user in users[name] if user.startswith("tests.")} - affected:
@@ -84,7 +87,7 @@ def main() -> int:
     tests = select_tests(Path(), changed_since(options.since), options.depth)
     # pytest collects every file that is named, even in the folders for other systems.
     tests = [path for path in tests if path.parts[1] not in ("windows", "wine")]
-    print(f"Test files for the Python code that has changed since {options.since}: {len(tests)}", flush=True)
+    print(f"Test files for the changes since {options.since}: {len(tests)}", flush=True)
     return subprocess.call([sys.executable, "-m", "pytest", *for_pytest, *tests]) if tests else 0
 
 

@@ -29,4 +29,4 @@ def describe_costs(entries: Sequence[Entry]) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    print(*describe_costs(read_journal(Path(sys.argv[1]))), sep="\n")
+    print(*describe_costs([entry for path in sys.argv[1:] for entry in read_journal(Path(path))]), sep="\n")

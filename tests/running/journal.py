@@ -39,6 +39,7 @@ class Journal:
         self._is_worker = hasattr(config, "workerinput")
         self._passed = config.workerinput["passed"] if self._is_worker else {one.test for one in read_journal(path)}
         self._not_passed = set[str]()
+        self._has_left_out = False
         self._began = 0.0
 
     @pytest.hookimpl(optionalhook=True)
@@ -49,8 +50,17 @@ class Journal:
     def pytest_report_header(self) -> list[str]:
         return [f"leaving out {len(self._passed)} tests that have passed, by {self._path}"] if self._passed else []
 
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodedown(self, node: Any) -> None:
+        self._has_left_out |= getattr(node, "workeroutput", {}).get("has_left_out", False)
+
+    @pytest.hookimpl(trylast=True)  # after -m and -k
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        self._config.hook.pytest_deselected(items=[item for item in items if item.nodeid in self._passed])
+        left_out = [item for item in items if item.nodeid in self._passed]
+        self._config.hook.pytest_deselected(items=left_out)
+        self._has_left_out = bool(left_out)
+        if self._is_worker:
+            self._config.workeroutput["has_left_out"] = self._has_left_out
         items[:] = [item for item in items if item.nodeid not in self._passed]
 
     def pytest_runtest_logstart(self) -> None:
@@ -71,7 +81,7 @@ class Journal:
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Count it as a success if no test was left to run, so that `make big` continues with its next part."""
-        if self._passed and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+        if self._has_left_out and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
             session.exitstatus = pytest.ExitCode.OK
 
 

@@ -34,20 +34,21 @@ def test_never_reached(): ...
 @pytest.mark.full
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_only_what_has_not_passed_runs_again_with_the_same_seed(tmp_path, workers):
-    def run():
+    def run(*more):
         options = ["-p", "tests.conftest", "--journal=journal", "-n", workers, "--max-worker-restart=0"]
         environment = {
             **os.environ,
             "PYTHONPATH": str(Path(__file__).parents[2]),
             "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
         }
-        command = [sys.executable, "-m", "pytest", "-p", "xdist.plugin", *options]
+        command = [sys.executable, "-m", "pytest", "-p", "xdist.plugin", *options, *more]
         code = subprocess.call(command, cwd=tmp_path, env=environment)
         return code, [entry.test.rpartition("::test_")[2] for entry in read_journal(tmp_path / "journal")]
 
     (tmp_path / "test_suite.py").write_text(SUITE)
     (tmp_path / "broken").touch()
     assert run() == (1, ["good"])
+    assert run("-k", "typo") == (pytest.ExitCode.NO_TESTS_COLLECTED, ["good"])
     (tmp_path / "broken").unlink()
     for _ in range(2):
         assert run() == (0, ["good", "failing", "failing_late", "skipped", "killed", "never_reached"])
