@@ -18,7 +18,7 @@ from capsa.core.messages import Message, Ping, Pong, Put, PutDone
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.net.tls import TlsFiles
-from capsa.net.transports.table import TransportTable
+from capsa.net.transports.table import make_transports
 from tests.net.cast import make_pool, running
 
 PLAIN: Final = "plain"
@@ -53,7 +53,7 @@ class _Taker:
 
 async def _listen(scheme: str, host: str, tls: TlsFiles) -> None:
     taker = _Taker()
-    pool = make_pool("far", TransportTable(tls)[scheme], taker.take)
+    pool = make_pool("far", make_transports(tls)[scheme], taker.take)
     async with running(pool):
         _tell(address=(await pool.listen(f"{scheme}://{host}:0")).address)
         await asyncio.to_thread(sys.stdin.read)
@@ -61,7 +61,7 @@ async def _listen(scheme: str, host: str, tls: TlsFiles) -> None:
 
 
 async def _dial(address: str, tls: TlsFiles, pings: int, blocks: int) -> None:
-    pool = make_pool("near", TransportTable(tls)[urlsplit(address).scheme])
+    pool = make_pool("near", make_transports(tls)[urlsplit(address).scheme])
     places = asyncio.Semaphore(_AT_ONCE)
 
     async def put(session: Session) -> None:

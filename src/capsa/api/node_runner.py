@@ -33,7 +33,8 @@ from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
 from capsa.errors import CapsaError, HomeInUseError, UsageError
 from capsa.net.base import Transport
-from capsa.net.transports.table import TransportTable
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import make_transports
 from capsa.node.app import Node, Ready
 from capsa.node.settings import REPAIR_PERCENT
 from capsa.runtime import Lane, Workers, flat_task_group
@@ -82,7 +83,7 @@ async def run_node(
     `transports` are used beside the built-in and the installed ones.
     """
     root, plugins = home_folder(home), tuple(transports)
-    schemes = TransportTable(given=plugins)
+    schemes = make_transports(TlsFiles(), given=plugins)
     given = HomeSettings(
         listen=None if listen is None else listen_addresses(listen, "listen", schemes),
         peers=None if peers is None else peer_addresses(peers, "peers", schemes),

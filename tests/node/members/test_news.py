@@ -56,7 +56,7 @@ class Scene:
         self.revoked: set[NodeId] = set()
         self.sessions = {peer.peer.node: peer for peer in peers}
         parts: dict[str, Any] = {
-            "context": stub_context(SimpleNamespace(timing=TIMING, bootstrap=(), named=())),
+            "context": stub_context(SimpleNamespace(node=bytes(32), timing=TIMING, bootstrap=(), named=())),
             "pool": SimpleNamespace(sessions=self.sessions),
             "members": SimpleNamespace(
                 admitted=False,

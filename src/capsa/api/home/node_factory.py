@@ -27,7 +27,7 @@ from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed
 from capsa.net.router.link import SystemRouterLink
 from capsa.net.throttle import RateLimit, limit_transports
-from capsa.net.transports.table import PORT, TransportTable
+from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
 from capsa.net.transports.urls import WILDCARDS
 from capsa.node.app import Node
@@ -110,7 +110,7 @@ def make_node(
     transports: Mapping[str, Transport] = {}
     upload = RateLimit(settings.limit_upload or 0)
     if not read_only:
-        plain = TransportTable(settings.tls, home.device().derive(Label.QUIC), plugins)
+        plain = make_transports(settings.tls, home.device().derive(Label.QUIC), plugins)
         transports = limit_transports(plain, upload=upload, download=settings.limit_download or 0)
     discovery = None
     if settings.lan:

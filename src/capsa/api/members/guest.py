@@ -15,7 +15,8 @@ from capsa.net.dialler import race
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from capsa.net.transports.table import TransportTable
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import make_transports
 from capsa.node.members.identity import GuestIdentity
 
 _TRIED_MAX: Final = 12
@@ -33,7 +34,7 @@ async def ask_as_guest(
     """Return the first member's answer; None if all refuse the request, or do not answer within `seconds`."""
     if not addresses:
         return None
-    pool = Pool(TransportTable(), guest, _serve_nothing, entropy=SystemEntropy())
+    pool = Pool(make_transports(TlsFiles()), guest, _serve_nothing, entropy=SystemEntropy())
 
     async def ask(address: str, lock: asyncio.Lock) -> Message:
         session = await pool.dial(address)

@@ -24,7 +24,8 @@ from capsa.core.messages import FindName, NameFound
 from capsa.errors import CapsaError, UnreachableError
 from capsa.net.base import Refuser
 from capsa.net.dialler import connect, race
-from capsa.net.transports.table import TransportTable, parse_url
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import make_transports, parse_url
 from capsa.node.members.identity import GuestIdentity
 
 TRY_SECONDS: Final = 6.0
@@ -118,7 +119,7 @@ def _is_public(address: str) -> bool:
 
 
 async def _any_answers(addresses: Sequence[str]) -> bool:
-    transports = TransportTable()
+    transports = make_transports(TlsFiles())
 
     async def attempt(address: str, lock: asyncio.Lock) -> bool:
         try:

@@ -124,6 +124,11 @@ def parse_url(url: str, schemes: Collection[str] | None = None) -> Url:
     return parse_plugin_address(url)
 
 
+def make_transports(tls: TlsFiles, secret: bytes = b"", given: Iterable[Transport] = ()) -> Mapping[str, Transport]:
+    """Return a `TransportTable`. Raises `UsageError` if one of the `given` transports cannot be used."""
+    return TransportTable(tls, secret, given)
+
+
 def find_unusable(urls: Iterable[str]) -> list[UsageError]:
     """Return an error for each URL that is malformed, or whose plug-in is missing or cannot be loaded."""
     table, errors = TransportTable(), []
