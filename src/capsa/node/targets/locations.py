@@ -142,6 +142,17 @@ class TargetLocations(Component):
         """Return the digests of the listed parts that have a block which does not count on a target."""
         return {part for part, gaps in (await self._on_disk(self._rows.of_target, target)).items() if gaps}
 
+    async def has_unexplained_loss(self, target: str) -> bool:
+        """Whether a target has lost states, or blocks other than those that another computer has released."""
+        if (listing := self._registry.get(target).listing) and listing.fault:
+            return True
+        for digest, gaps in (await self._on_disk(self._rows.of_target, target)).items():
+            if gaps and (part := await self._storage.readable_part(digest)):
+                needed = await live_blocks(self._segments, part, self._clock.now())
+                if part.home == self._config.node or any(part.ids[index] in needed for index in indexes_of(gaps)):
+                    return True
+        return False
+
     # --- following the states
 
     async def follow_states(self, site: Site, found: StateListing) -> None:

@@ -202,6 +202,7 @@ class TargetUpdater(Component):
         revoked, record, now = self._members.revoked_devices(), self._registry.get(site.id), int(self._clock.now())
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
         found = await site.states()
+        may_be_explained = record.is_damaged and bool(await self._locations.parts_with_gaps(site.id))
         await self._locations.follow_states(site, found)
         progress.found_fault = progress.found_fault or self._registry.get(site.id).fault
         async with self.writing(site) as (store, prefix, states):
@@ -217,6 +218,9 @@ class TargetUpdater(Component):
                     progress.was_ahead = True
             await self._take_in_others(site, prefix)
             await self._follow_carried(site, found, prefix)
+            # A reader with an outdated catalog may have missed blocks that another computer was right to delete.
+            if may_be_explained and not await self._locations.has_unexplained_loss(site.id):
+                progress.found_fault = None
             # Before the parts are listed: this update may miss a claim that is signed again later.
             discoveries = (await self._last_count.recall()).discoveries
             lacked_claims = await self._last_count.lacks_claims()

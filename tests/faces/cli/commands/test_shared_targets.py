@@ -266,6 +266,25 @@ def test_the_laptop_can_replace_the_first_computer_after_that_has_freed_space(an
     ann.check_recovery()
 
 
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_a_read_of_data_that_the_first_computer_has_freed_blames_no_disk(ann, copy):
+    delete_everything_on_the_first_computer(ann)
+    with at_the_laptop(ann):
+        assert run(ann.home, "get", "docs/large", "-o", str(ann.folder / "out")).code
+        assert not ann("target", "sync").stderr
+
+
+@pytest.mark.parametrize("copy", ["only computer"], indirect=True)
+def test_a_read_of_its_needed_data_that_is_gone_does(ann, copy):
+    max(
+        (path for path in ann.usb.rglob("*") if path.is_file() and "reserve" not in str(path)),
+        key=lambda path: path.stat().st_size,
+    ).unlink()
+    with at_the_laptop(ann):
+        assert run(ann.home, "get", "-r", "docs", "-o", str(ann.folder / "out")).code
+        assert "may be failing" in run(ann.home, "target", "sync").stderr
+
+
 @without_nodes
 def test_a_status_with_locked_keys_knows_the_files_that_an_update_has_brought(ann, copy):
     (secret := ann.folder / "secret").write_text("twelve boxers hunt")
