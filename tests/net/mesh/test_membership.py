@@ -90,6 +90,17 @@ async def test_a_partition_heals_even_after_all_records_have_expired(mesh, lifet
 
 
 @simulated
+async def test_a_partition_heals_without_the_peer_at_the_bootstrap_address(mesh):
+    first, b, _ = await mesh.connected(*"abc")
+    await mesh.stop(first)
+    mesh.network.partition("b", "c")
+    await asyncio.sleep(60)
+    assert not b.peers
+    mesh.network.heal()
+    assert names(await b.wait_for_peers(1)) == ["c"]
+
+
+@simulated
 async def test_gossip_does_not_keep_a_dead_peer_alive(mesh, monkeypatch):
     monkeypatch.setattr("capsa.core.mesh.directory.LIFETIME_SECONDS", 20)
     *_, dead = await mesh.connected(*"abcd")
