@@ -52,6 +52,7 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(873031, id="only a drill reads the state with a bad sector"),
         pytest.param(873470, id="a recovery brings unneeded claims on a lost block"),
         pytest.param(873327, id="an old disk image learns of a file from a target that lacks its content"),
+        pytest.param(880011, id="a running node misses one block in an emptied bucket"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

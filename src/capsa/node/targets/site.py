@@ -369,7 +369,15 @@ class Site(Component):
         lost = await self._find_missing(sorted(damaged.union(missed) - self._struck), own_prefix)
         if lost and self.losses is not None:
             await self.losses.strike(self.id, lost)
+            if await self._is_emptied_bucket():
+                await self.losses.note_emptied(self.id)
         self._struck |= damaged.intersection(lost)
+
+    async def _is_emptied_bucket(self) -> bool:
+        """Whether a bucket has lost the whole target. The status looks at disks itself, but asks no bucket."""
+        with suppress(CapsaError):  # a failed request is no loss
+            return self.address.is_bucket and await read_descriptor(self._places, self.address) is None
+        return False
 
     def forget_reported(self) -> None:
         """Report all losses again from now on: a block that an update has replaced may be lost a second time."""
