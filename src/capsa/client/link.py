@@ -57,7 +57,7 @@ class HomeLink:
         self._connecting = asyncio.Lock()
         self._silent_at: float | None = None
         self._has_waited_in_vain = False
-        """Whether a request has used up its patience since the node answered last. Further ones then fail at once."""
+        """Whether the wait for the node has timed out. Until the node answers again, requests do not wait for it."""
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """Called with the keys that signed it when a command has published a new head over this link."""
         self.on_entries: Callable[[Sequence[Entry]], None] = lambda _: None

@@ -19,7 +19,7 @@ from capsa.core.copies.grades import Grade
 _SEARCH_SECONDS: Final = 60.0
 """How long a backup waits for the search for a revoked computer's files. One slow member can delay it for an hour."""
 _CATCHING_UP_SECONDS: Final = 120.0
-"""How long it waits for a node that was restored from a disk image, which begins to catch up after a minute."""
+"""How long a backup waits for a node that was restored from a disk image. That node catches up after a minute."""
 
 
 class Losses(Struct, frozen=True):

@@ -181,7 +181,7 @@ class FindOldHeads(Message, frozen=True, array_like=True):
 
 
 class CheckPast(Message, frozen=True, array_like=True):
-    """Ask whether the other nodes and the targets have kept the heads of a time that their bins no longer guarantee.
+    """Ask whether the other nodes and the targets still have the heads of a time before the bin's period.
 
     Heads that were replaced at the Unix time `ripe` or before may have expired. The rest is as in `FindOldHeads`.
     """

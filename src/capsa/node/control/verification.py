@@ -86,7 +86,7 @@ class Verifier(Component):
         self._orphans = replication.orphans
         self._census = replication.census
         self._orphaned = False
-        """Whether copies are missing that only other nodes can make, and `repair` asked for them."""
+        """Whether `repair` has found missing copies that only other nodes can make."""
         self.handlers: Handlers = {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
 
     @property
