@@ -10,7 +10,7 @@ from capsa.core.ids import to_base32
 from capsa.core.members.cards import parse_card
 from tests.big.hosts import Host, hosts
 from tests.node.network import noise, write
-from tests.releases.capsas import FIRST, released
+from tests.releases.capsas import FIRST, install
 
 pytestmark = pytest.mark.big
 
@@ -21,7 +21,7 @@ EARLY, LATE = noise(3_000_000, "early"), noise(3_000_000, "late")
 def test_a_stolen_laptop_gets_nothing_and_the_network_goes_on(room: Path) -> None:
     with hosts(room) as street:
         ann, ben, cat, dan, laptop = (street.add(name) for name in ("ann", "ben", "cat", "dan", "laptop"))
-        eve = street.add("eve", released(FIRST, room / "first release").environment)
+        eve = street.add("eve", install(FIRST, room / "first release").environment)
         eve.options = ("--capacity", "1GB")
         phrase = ann.ask("init", "--name", "ann", "--copies", "2")["phrase"]
         ann.up()

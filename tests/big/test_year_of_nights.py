@@ -21,7 +21,7 @@ from tests.faces.cli.inprocess import run_well
 from tests.faces.cli.networks import until_alive
 from tests.homes import stop_all
 from tests.later import VARIABLE, LaterClock, set_ahead
-from tests.releases.capsas import FIRST, released
+from tests.releases.capsas import FIRST, install
 
 _DAY: Final = 24 * 60 * 60
 _RULES: Final = ("--keep-daily", "7", "--keep-weekly", "4", "--keep-monthly", "12")
@@ -140,7 +140,7 @@ def test_a_year_of_nights_comes_back_on_a_new_computer(room: Path, monkeypatch: 
 
 def _check_first_release(there: Nights) -> None:
     """A device of capsa 0.1.0 lists and gets the current view."""
-    first = released(FIRST, there.folder / "first")
+    first = install(FIRST, there.folder / "first")
     environment = {**os.environ, **first.environment, VARIABLE: str(there.clock), "CAPSA_PASSPHRASE": ""}
     run_well(there.home("ann"), "kit", "-o", str(kit := there.folder / "kit.txt"))
 

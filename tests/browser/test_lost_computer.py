@@ -26,7 +26,7 @@ from tests.browser.recovery_form import CARD, WORDS, choose, photo_of
 from tests.faces.http.conftest import Site
 from tests.faces.http.websites import website
 from tests.node.network import noise
-from tests.releases.capsas import TODAY, released
+from tests.releases.capsas import TODAY_IN_PROCESSES, released
 
 pytestmark = pytest.mark.big
 PATIENCE_SECONDS: Final = 900
@@ -120,12 +120,12 @@ def begin(stack: ExitStack, old: Computer, files: int) -> list[NodeProcess]:
     (old.documents / "empty").mkdir()
     (old.documents / "latest").symlink_to(old.path(7).relative_to(old.documents))
     old.path(8).chmod(0o755)
-    TODAY.ask(old.home, "init", "--name", "Ann", "--copies", str(COPIES), "--no-passphrase")
+    TODAY_IN_PROCESSES.ask(old.home, "init", "--name", "Ann", "--copies", str(COPIES), "--no-passphrase")
     holders = []
     with old.night() as (_, site):
         for name, version in (("Ben", "0.2.0"), ("Cleo", "0.1.0")):
-            capsa, home = released(version, old.folder.with_name(version)), old.folder.with_name(name)
-            capsa.ask(home, "join", "--name", name, stdin=TODAY.ask(old.home, "invite")["invite"])
+            capsa, home = released(version), old.folder.with_name(name)
+            capsa.ask(home, "join", "--name", name, stdin=TODAY_IN_PROCESSES.ask(old.home, "invite")["invite"])
             holders.append(stack.enter_context(capsa.up(home)))
         until(lambda: [node["state"] for node in site.call("GET", "/peers").json["nodes"]] == ["alive"] * 3)
     with (old.home / "capsa.toml").open("a") as settings:

@@ -13,7 +13,7 @@ from capsa.faces.cli.demo.processes import NodeProcess
 from tests.api.household import fill
 from tests.browser.conftest import DESKTOP, check_accessible, log_in, press
 from tests.faces.http.conftest import Site
-from tests.releases.capsas import TODAY
+from tests.releases.capsas import TODAY_IN_PROCESSES
 
 pytestmark = pytest.mark.big
 PATIENCE_MS = 180_000
@@ -23,10 +23,10 @@ PATIENCE_MS = 180_000
 def photos(site, tmp_path):
     """A folder with a schedule. Between its two backups, one photo was deleted and one was edited."""
     folder = fill(tmp_path / "Photos", "sea.txt", "lake.txt", *(f"{number}.txt" for number in range(10)))
-    TODAY.ask(site.home, "backup", str(folder), "--daily", "03:00")
+    TODAY_IN_PROCESSES.ask(site.home, "backup", str(folder), "--daily", "03:00")
     (folder / "sea.txt").unlink()
     (folder / "lake.txt").write_text("edited")
-    TODAY.ask(site.home, "backup", str(folder))
+    TODAY_IN_PROCESSES.ask(site.home, "backup", str(folder))
     return folder
 
 
@@ -65,15 +65,15 @@ def test_an_upload_into_a_backup_is_refused(photos, site, open_page):
 
 def test_a_recovery_names_the_suspended_holder_and_announces_no_loss(tmp_path, browser):
     ann, ben, new = tmp_path / "ann", tmp_path / "ben", tmp_path / "new"
-    TODAY.ask(ben, "init", "--name", "Ben", "--copies", "1")
+    TODAY_IN_PROCESSES.ask(ben, "init", "--name", "Ben", "--copies", "1")
     with ExitStack() as stack:
-        holder = stack.enter_context(TODAY.up(ben))
-        invite = TODAY.ask(ben, "invite")["invite"]
-        joined = TODAY.ask(ann, "join", "--name", "Ann", stdin=invite)
+        holder = stack.enter_context(TODAY_IN_PROCESSES.up(ben))
+        invite = TODAY_IN_PROCESSES.ask(ben, "invite")["invite"]
+        joined = TODAY_IN_PROCESSES.ask(ann, "join", "--name", "Ann", stdin=invite)
         (words := tmp_path / "words").write_text(joined["phrase"])
-        TODAY.ask(ann, "backup", str(fill(tmp_path / "Documents", "letter.txt", "tax.txt")))
-        (card := tmp_path / "card").write_text(TODAY.ask(ben, "card")["card"])
-        TODAY.ask(new, "recover", str(card), "--name", "new", "--phrase-file", str(words))
+        TODAY_IN_PROCESSES.ask(ann, "backup", str(fill(tmp_path / "Documents", "letter.txt", "tax.txt")))
+        (card := tmp_path / "card").write_text(TODAY_IN_PROCESSES.ask(ben, "card")["card"])
+        TODAY_IN_PROCESSES.ask(new, "recover", str(card), "--name", "new", "--phrase-file", str(words))
         node = stack.enter_context(NodeProcess.started(new, "--listen", "none", "--http", "127.0.0.1:0"))
         page = stack.enter_context(browser.new_context(viewport=DESKTOP)).new_page()
         page.set_default_timeout(PATIENCE_MS)

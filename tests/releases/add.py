@@ -50,7 +50,7 @@ from tests.faces.s3.conftest import Bucket, Program, far_from_aws
 from tests.faces.s3.uploads import Upload
 from tests.homes import stop_all
 from tests.photos import photo
-from tests.releases.capsas import COMMITS, Capsa, released, until
+from tests.releases.capsas import COMMITS, Capsa, install, until
 from tests.releases.homes import BEN, BUCKET, CLOUD, DESKTOP, HOMES, LAPTOP, tree, use_bucket
 from tests.stores.bucket.service import KEY, s3_service
 
@@ -402,7 +402,7 @@ def main(version: str) -> None:
     if packed.exists() or listed.exists():
         sys.exit(f"{packed} is there already, and is never made again.")
     with tempfile.TemporaryDirectory() as place, tempfile.TemporaryDirectory() as code, far_from_aws():
-        told = make(released(COMMITS[version], Path(code)), Path(place))
+        told = make(install(COMMITS[version], Path(code)), Path(place))
         HOMES.mkdir(exist_ok=True)
         packed.write_bytes(pack(Path(place)))
         listed.write_text(json.dumps(told, indent=1) + "\n", encoding="utf-8")

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.releases.add import pack
-from tests.releases.capsas import COMMITS, Capsa, released
+from tests.releases.capsas import COMMITS, Capsa, install
 from tests.releases.homes import DESKTOP, FOLDERS, LAPTOP, NETBOOK, SHARED, SOLE, TARGETS, tree
 
 _SETTINGS: Final = 'preallocation = 0\nsegment_size = "64KiB"\n'
@@ -75,7 +75,7 @@ def main(version: str) -> None:
         sys.exit(f"{packed} is there already, and is never made again.")
     with tempfile.TemporaryDirectory() as place, tempfile.TemporaryDirectory(dir="/dev/shm") as disks:
         code, folder, work = (Path(place, name) for name in ("code", "kept", "work"))
-        told = make(released(COMMITS[version], code), folder, work, Path(disks))
+        told = make(install(COMMITS[version], code), folder, work, Path(disks))
         TARGETS.mkdir(exist_ok=True)
         packed.write_bytes(pack(folder))
         listed.write_text(json.dumps(told, indent=1) + "\n", encoding="utf-8")

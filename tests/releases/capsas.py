@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import atexit
 import io
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
+import tempfile
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
 from capsa.errors import CapsaError
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, run
+from tests.faces.cli import inprocess
 
 COMMITS: Final = {
     "0.1.0": "d1cf689efe743c817e4d07e23fdfde595b16aaf4",
@@ -36,11 +41,13 @@ class Capsa:
 
     name: str
     environment: Mapping[str, str] = field(default_factory=dict)
+    run_command: Callable[..., Outcome] = run
+    """Runs one command, by default in a process of its own."""
 
     def run(self, home: Path, *words: str | Path, stdin: str = "", passphrase: str = "") -> Outcome:
         """Run one command to its end."""
         environment = {**self.environment, "CAPSA_PASSPHRASE": passphrase}
-        return run(home, *map(str, words), stdin=stdin.encode(), environment=environment)
+        return self.run_command(home, *map(str, words), stdin=stdin.encode(), environment=environment)
 
     def ask(self, home: Path, *words: str | Path, stdin: str = "", passphrase: str = "") -> dict[str, Any]:
         """Return the last document of a command; `CapsaError` with what it said if it failed."""
@@ -56,7 +63,10 @@ class Capsa:
         return NodeProcess.started(home, *words, environment=self.environment)
 
 
-TODAY: Final = Capsa("today's")
+TODAY: Final = Capsa("today's", run_command=inprocess.run)
+"""Today's capsa. Its commands run in the test's process, and its nodes in their own."""
+TODAY_IN_PROCESSES: Final = Capsa("today's")
+"""The same for a test whose thread runs an event loop already, as for a browser."""
 
 
 def until(holds: Callable[[], object], what: str) -> None:
@@ -75,7 +85,15 @@ def unpack(archive: bytes, folder: Path) -> None:
         tar.extractall(folder)
 
 
-def released(version: str, folder: Path) -> Capsa:
+@cache
+def released(version: str) -> Capsa:
+    """Return a release. All tests of this process share its code, so that Python compiles that only once."""
+    folder = tempfile.mkdtemp(prefix=f"capsa-{version}-")
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return install(version, Path(folder))
+
+
+def install(version: str, folder: Path) -> Capsa:
     """Lay out the code of a release, or of any commit, in a folder; `AssertionError` without git's history."""
     commit = COMMITS.get(version, version)
     archive = subprocess.run(

@@ -21,8 +21,8 @@ FILE_SIZE: Final = 2_500_000
 
 
 @pytest.fixture(scope="module", params=COMMITS)
-def old(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Capsa:
-    return released(request.param, tmp_path_factory.mktemp("released"))
+def old(request: pytest.FixtureRequest) -> Capsa:
+    return released(request.param)
 
 
 class Network:

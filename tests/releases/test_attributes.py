@@ -16,7 +16,7 @@ from tests.releases.networks import Network, make_file
 @pytest.mark.big
 @pytest.mark.parametrize("release", COMMITS)
 def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores_all_of_it(tmp_path, release):
-    old, network, docs = released(release, tmp_path / "code"), Network(tmp_path), tmp_path / "docs"
+    old, network, docs = released(release), Network(tmp_path), tmp_path / "docs"
     (docs / "sub").mkdir(parents=True)
     for name in ("one", "sub/two"):
         make_file(docs / name, 1, 100_000)

@@ -13,14 +13,14 @@ import pytest
 from capsa.core.backups import VERSION, FolderRecord, SettingsRecord
 from capsa.platform.machine.paths import exchanged_path
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import COMMITS, FIRST, TODAY, install, released, until
 from tests.releases.networks import Network, make_file
 
 
 @pytest.mark.big
 @pytest.mark.parametrize("release", COMMITS)
 def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tmp_path, release):
-    old, network = released(release, tmp_path / "code"), Network(tmp_path)
+    old, network = released(release), Network(tmp_path)
     for name in ("letters", "photos"):
         (tmp_path / name).mkdir()
         make_file(tmp_path / name / "one", 1, 1000)
@@ -55,7 +55,7 @@ def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tm
 
 @pytest.mark.full
 def test_capsa_0_3_0_reads_a_schedule_of_windows(tmp_path):
-    released("0.3.0", tmp_path)
+    install("0.3.0", tmp_path)
     [source] = tmp_path.glob("**/capsa/core/backups.py")
     script = (
         "import sys; from capsa.core.backups import SettingsRecord;"

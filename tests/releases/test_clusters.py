@@ -14,7 +14,7 @@ from tests.releases.networks import Network
 def test_writes_in_turn_are_read_by_both_counted_and_no_conflict(tmp_path, release):
     network, plan = Network(tmp_path), tmp_path / "plan"
     try:
-        network.capsas |= {"ann": released(release, tmp_path / "code"), "laptop": TODAY}
+        network.capsas |= {"ann": released(release), "laptop": TODAY}
         (tmp_path / "phrase").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
         network.up("ann")
         network.ask("laptop", "recover", network.ask("ann", "card")["card"], "--phrase-file", tmp_path / "phrase")

@@ -18,7 +18,7 @@ from tests.releases.networks import Network
 @pytest.mark.big
 @pytest.mark.parametrize("release", COMMITS)
 def test_a_released_computer_reads_what_came_by_webdav_and_its_files_are_in_the_mount(tmp_path, release):
-    old, network = released(release, tmp_path / "code"), Network(tmp_path)
+    old, network = released(release), Network(tmp_path)
     shell(tmp_path, "mkdir -p tree/d tree/empty; seq 400000 > tree/d/a; ln -s d/a tree/link; chmod 750 tree/d/a")
     try:
         network.capsas |= {"ann": old, "laptop": TODAY}

@@ -21,7 +21,7 @@ def _sees(network: Network, name: str, count: int, *words: str) -> bool:
 @pytest.mark.parametrize("owner", ["old", "new"])
 def test_what_one_version_began_the_other_goes_on_with(tmp_path: Path, release: str, owner: str) -> None:
     """Ann's laptop and Cleo run one version; Ben, and Ann's desktop, the other."""
-    old = released(release, tmp_path / "released")
+    old = released(release)
     one, other = (old, TODAY) if owner == "old" else (TODAY, old)
     with mixed_network(tmp_path, one, other, packs=False) as network:
         film, cut = make_file(tmp_path / "film", 1, 200_000), make_file(tmp_path / "cut", 2, 200_000)

@@ -23,7 +23,7 @@ def test_a_device_of_the_first_release_sees_no_difference(tmp_path: Path) -> Non
     (tmp_path / "site").mkdir()
     (tmp_path / "site" / "sitecustomize.py").write_text(FOLDING)
     folding = Capsa("today's, to which all others are silent", {"PYTHONPATH": str(tmp_path / "site")})
-    first = released(FIRST, tmp_path / "first")
+    first = released(FIRST)
     with mixed_network(tmp_path, first, first) as network:
         files = {name: make_file(tmp_path / name, seed) for seed, name in enumerate(("a", "b", "c", "d"))}
         phrase = tmp_path / "phrase.txt"

@@ -14,7 +14,7 @@ from tests.releases.networks import make_file, mixed_network, same
 
 @pytest.mark.full
 def test_a_device_of_the_first_release_lists_what_both_copies_of_a_home_stored(tmp_path: Path) -> None:
-    first = released(FIRST, tmp_path / "first")
+    first = released(FIRST)
     with mixed_network(tmp_path, TODAY, first, packs=False) as network:
         files = {name: make_file(tmp_path / name, seed) for seed, name in enumerate(("a", "b", "c", "d"))}
         phrase = tmp_path / "phrase.txt"

@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -35,8 +34,8 @@ print(json.dumps({"known": known, "answer": msgspec.msgpack.encode(gossip.answer
 
 
 @pytest.mark.full
-def test_the_first_release_takes_all_that_it_can_read_and_is_not_told_the_rest_again(tmp_path: Path) -> None:
-    first = released(FIRST, tmp_path)
+def test_the_first_release_takes_all_that_it_can_read_and_is_not_told_the_rest_again() -> None:
+    first = released(FIRST)
     gossip = Gossip(MEMBERSHIP[0], Roster.evaluate)
     learned = gossip.absorb(Sync(statements=tuple(MEMBERSHIP), others=(*UNREAD, *GROWN, LARGE)))
     said = [msgspec.msgpack.encode(message) for message in (learned.news(), gossip.answer(Sync(others=())))]

@@ -26,10 +26,10 @@ for key, name in json.load(sys.stdin):
 
 
 @pytest.mark.steady
-def test_the_first_release_reads_what_is_spelled(tmp_path: Path) -> None:
+def test_the_first_release_reads_what_is_spelled() -> None:
     parts = [vector[form] for vector in VECTORS["names"] for form in ("part", "exact")] + ["\U0010feff" * 255]
     keys = json.dumps([(part, name_on_page(part)) for part in parts])
-    first = released(FIRST, tmp_path)
+    first = released(FIRST)
     subprocess.run(
         [sys.executable, "-c", READ], input=keys, env={**os.environ, **first.environment}, text=True, check=True
     )

@@ -58,7 +58,7 @@ def raise_segment_version(home: Path) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("release", COMMITS)
 def test_a_release_leaves_its_home_alone_once_that_was_upgraded(tmp_path: Path, release: str) -> None:
-    old = released(release, tmp_path / "code")
+    old = released(release)
     lay_out(release, tmp_path)
     home = tmp_path / BEN
     assert old.run(home, "ls").code == Exit.DONE

@@ -16,7 +16,7 @@ from tests.releases.networks import Network
 @pytest.mark.big
 @pytest.mark.parametrize("release", COMMITS)
 def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_path, release):
-    old, network = released(release, tmp_path / "code"), Network(tmp_path)
+    old, network = released(release), Network(tmp_path)
     part = FIRST[: 5 * MIB] if release == "0.1.0" else FIRST  # it takes no short chunk within a file
     with far_from_aws():
         try:

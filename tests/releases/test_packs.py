@@ -23,8 +23,8 @@ FILES = 60
 
 
 @pytest.fixture(scope="module", params=BEFORE_PACKS)
-def old(request, tmp_path_factory):
-    return released(request.param, tmp_path_factory.mktemp("released"))
+def old(request):
+    return released(request.param)
 
 
 @contextmanager
@@ -185,7 +185,7 @@ def test_an_old_computer_that_comes_later_asks_for_an_update_and_destroys_nothin
 def test_an_old_member_asks_for_an_update_to_read_packed_files_in_a_published_folder(tmp_path):
     """The first release reads no published folders."""
     with anns_network(tmp_path) as network:
-        network.join("ben", released("0.2.0", tmp_path / "released"), host="ann")
+        network.join("ben", released("0.2.0"), host="ann")
         network.meet()
         network.ask("ann", "backup", make_texts(tmp_path / "docs"))
         network.ask("ann", "publish", "docs", "--yes")
@@ -201,7 +201,7 @@ def test_a_release_with_packs_is_not_waited_for_and_each_restores_what_the_other
     tmp_path, release, writer, reader
 ):
     with anns_network(tmp_path) as network:
-        assert recover(network, "desktop", released(release, tmp_path / "released")).code == Exit.DONE
+        assert recover(network, "desktop", released(release)).code == Exit.DONE
         network.up("desktop")
         network.meet()
         assert not waits_for(network)
@@ -220,7 +220,7 @@ def test_a_release_with_packs_is_not_waited_for_and_each_restores_what_the_other
 @pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
 def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path, release):
     """Holders of the first release repair no other node's blocks."""
-    old = released(release, tmp_path / "released")
+    old = released(release)
     with anns_network(tmp_path) as network:
         network.join("ben", old, host="ann")
         configure(network, "ben", 'repair_after = "5s"')

@@ -11,7 +11,7 @@ from tests.releases.networks import forgo_packs, mixed_network
 @pytest.mark.full
 @pytest.mark.parametrize("release", COMMITS)
 def test_released_members_pass_on_who_replaces_whom(tmp_path, release):
-    old, docs = released(release, tmp_path / "code"), tmp_path / "docs"
+    old, docs = released(release), tmp_path / "docs"
     docs.mkdir()
     for name in "abc":
         (docs / name).write_text(name)
@@ -41,7 +41,7 @@ def test_released_members_pass_on_who_replaces_whom(tmp_path, release):
 @pytest.mark.full
 @pytest.mark.parametrize("release", COMMITS)
 def test_a_released_computer_of_the_owner_works_beside_a_recorded_list_of_targets(tmp_path, release):
-    old, usb, note = released(release, tmp_path / "code"), tmp_path / "usb", tmp_path / "note"
+    old, usb, note = released(release), tmp_path / "usb", tmp_path / "note"
     usb.mkdir()
     note.write_text("note")
     with mixed_network(tmp_path, old, old) as network:

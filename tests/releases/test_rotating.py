@@ -18,7 +18,7 @@ def _sees_nobody(network: Network, name: str) -> bool:
 
 @pytest.mark.full
 def test_the_first_release_takes_part_until_a_change_is_finished(tmp_path: Path) -> None:
-    first = released(FIRST, tmp_path / "first")
+    first = released(FIRST)
     with mixed_network(tmp_path, TODAY, first) as network:  # Ben runs the old one
         phrase = tmp_path / "phrase.txt"
         phrase.write_text(network.phrase)

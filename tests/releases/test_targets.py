@@ -94,7 +94,7 @@ def test_backups_continue_on_a_target_of_a_release_and_both_versions_recover_the
     assert objects and {path: path.read_bytes() for path in objects} == objects
     assert len(list((frozen.folder / target).glob("*/*/*/segments"))) == len(USERS[target])
 
-    ask = frozen.ask if reader == "today" else asking(released(release, frozen.folder / "code"), frozen.folder)
+    ask = frozen.ask if reader == "today" else asking(released(release), frozen.folder)
     ask("new", *frozen.recovery(target))
     frozen.check_snapshots("new", USERS[target], ask)
 
@@ -116,7 +116,7 @@ def test_a_release_recovers_from_a_target_that_was_created_today(frozen, release
         (source / f"{number}.bin").write_bytes(random.Random(number).randbytes(150_000))
         done = frozen.ask(NETBOOK, "backup", source, "--to", disk, "--local-copy", local_copy)
         frozen.snapshots[NETBOOK][done.last["snapshot"]["id"]] = tree(source)
-    ask = asking(released(release, frozen.folder / "code"), frozen.folder)
+    ask = asking(released(release), frozen.folder)
     ask("new", *frozen.recovery(SOLE))
     frozen.check_snapshots("new", [NETBOOK], ask)
 
@@ -124,7 +124,7 @@ def test_a_release_recovers_from_a_target_that_was_created_today(frozen, release
 @pytest.mark.full
 @pytest.mark.parametrize(("computer", "target"), [(LAPTOP, SHARED), (NETBOOK, SOLE)])
 def test_todays_commands_work_with_a_running_node_of_a_release(frozen, release, computer, target):
-    with released(release, frozen.folder / "code").up(frozen.folder / computer, "--http", "off"):
+    with released(release).up(frozen.folder / computer, "--http", "off"):
         frozen.back_up_more(computer, target)
         status = frozen.ask(computer, "status").last
         assert status["health"] == "ok", status
@@ -166,12 +166,12 @@ def test_after_an_upgrade_files_on_an_unplugged_target_are_never_called_lost(fro
 
 
 @pytest.mark.full
-def test_a_release_reads_todays_record_of_targets_on_windows(release, tmp_path):
+def test_a_release_reads_todays_record_of_targets_on_windows(release):
     lines = [TargetLine("0123456789abcdef", "USB", TargetAddress(place), 0) for place in (b"E:\\", b"\\\\nas\\share")]
     record = TargetsRecord(1, bytes(32), 1, tuple(map(RecordedTarget.of, lines)))
     script = (
         "import sys; from capsa.core.targets.record import TargetsRecord;"
         "print(len(TargetsRecord.parse(sys.stdin.buffer.read()).targets))"
     )
-    environment = {**os.environ, **released(release, tmp_path).environment}
+    environment = {**os.environ, **released(release).environment}
     assert int(subprocess.check_output([sys.executable, "-c", script], input=record.encode(), env=environment)) == 2

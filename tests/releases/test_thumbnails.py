@@ -15,7 +15,7 @@ from tests.releases.networks import mixed_network, same
 @pytest.mark.big
 @pytest.mark.parametrize("release", COMMITS)
 def test_released_computers_go_on_beside_one_that_stores_thumbnails(tmp_path, release):
-    old = released(release, tmp_path / "code")
+    old = released(release)
     red, blue = tmp_path / "red.jpg", tmp_path / "blue.jpg"
     for path in (red, blue):
         path.write_bytes(photo(path.stem))

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import COMMITS, FIRST, TODAY, install, released, until
 from tests.releases.networks import Network, mixed_network
 
 
@@ -21,7 +21,7 @@ def waits_for(network: Network, name: str, *others: str) -> bool:
 @pytest.mark.full
 def test_status_names_the_nodes_of_the_first_release_until_they_are_updated(tmp_path: Path) -> None:
     """One that is away was told of by its last statement, or has made none."""
-    first = released(FIRST, tmp_path / "first")
+    first = released(FIRST)
     with mixed_network(tmp_path, TODAY, first) as network:
         until(partial(waits_for, network, "ann", "Ben"), "Ann to wait for Ben alone")
         network.stop("cleo")
@@ -41,7 +41,7 @@ def has_finished_a_run(home):
 @pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
 def test_a_node_goes_on_backing_up_between_an_upgrade_and_its_restart(tmp_path, release):
     home, photos, code = tmp_path / "ann", tmp_path / "photos", tmp_path / "installed" / "src" / "capsa"
-    installed = released(release, tmp_path / "installed")
+    installed = install(release, tmp_path / "installed")
     installed.ask(home, "init", "--copies", "0", "--no-passphrase")
     (home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{photos}"\nevery = "1min"\n')
     photos.mkdir()
