@@ -559,7 +559,8 @@ class Broken:
 def test_what_cannot_be_looked_at_is_a_failure_and_leaves_no_empty_folder(
     tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(os, "scandir", lambda _: Broken())
+    real = os.scandir  # since Python 3.13, pathlib uses it too
+    monkeypatch.setattr(os, "scandir", lambda folder: Broken() if isinstance(folder, int) else real(folder))
     assert found(tree) == {"t/bad": "failed"}
 
 
