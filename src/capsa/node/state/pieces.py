@@ -14,11 +14,12 @@ from typing import Final
 import apsw
 
 from capsa.errors import CapsaError
-from capsa.stores.disk import Disk
+from capsa.node.state.buffered_table import BufferedTable
+from capsa.node.state.database import Database
+from capsa.stores.disk import Disk, file_status
 
 _NAME: Final = "pieces.db"
 _SCHEMA: Final = "CREATE TABLE IF NOT EXISTS pieces(name BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID"
-_FIND: Final = "SELECT name, pieces.value FROM carray(?) AS asked CROSS JOIN pieces ON name = asked.value"
 
 _log = logging.getLogger(__name__)
 
@@ -29,41 +30,49 @@ class PieceTable:
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self._connection: apsw.Connection | None = None
+        self._table: BufferedTable | None = None
 
     def find(self, names: Sequence[bytes]) -> list[bytes]:
         """Return the value of each name, or nothing."""
         found: dict[bytes, bytes] = {}
         with self._despite_errors():
-            found.update(self._open().execute(_FIND, (apsw.carray(tuple(names)),)) if names else ())
+            found = self._open().find(names)
         return [found.get(name, b"") for name in names]
 
     def note(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
         """Keep names with their values."""
-        with self._despite_errors(), self._open() as connection:
-            connection.executemany("INSERT OR REPLACE INTO pieces VALUES(?,?)", sorted(dict(rows).items()))
+        with self._despite_errors():
+            self._open().put(dict(rows))
 
     def forget_above(self, rows_max: int) -> None:
         """Delete all rows if there are more than so many."""
         with self._despite_errors():
-            if self._open().execute("SELECT count(*) FROM pieces").get > rows_max:
+            if self._open().count() > rows_max:
                 self._remove()
 
     def close(self) -> None:
         """Close the file; a later use opens it again."""
-        connection, self._connection = self._connection, None
+        if self._table is not None:
+            with suppress(CapsaError):  # the rows stay in the log
+                self._table.flush()
+        self._disconnect()
+
+    def _disconnect(self) -> None:
+        connection, self._connection, self._table = self._connection, None, None
         if connection is not None:
             connection.close(force=True)
 
-    def _open(self) -> apsw.Connection:
-        if _NAME not in self._disk.names(""):  # its owner may delete it at any time
+    def _open(self) -> BufferedTable:
+        if file_status(self._disk, _NAME) is None:  # its owner may delete it at any time
             self._remove()
-        if self._connection is None:
+        if self._table is None:
             self._connection = self._disk.database(_NAME, durable=False)
             self._connection.execute(_SCHEMA)
-        return self._connection
+            self._table = BufferedTable(Database(self._connection), "pieces")
+        return self._table
 
     def _remove(self) -> None:
-        self.close()
+        self._disconnect()
         for name in {_NAME, f"{_NAME}-wal", f"{_NAME}-shm"}.intersection(self._disk.names("")):
             self._disk.remove(name)
 
@@ -72,8 +81,9 @@ class PieceTable:
         try:
             yield
         except (apsw.Error, OSError, CapsaError) as error:
-            _log.warning("%s cannot be used, so some stored data may be sent again: %s", _NAME, error)
-            self.close()
-            if isinstance(error, apsw.CorruptError | apsw.NotADBError | apsw.SQLError):
+            cause = error.__cause__ or error
+            _log.warning("%s cannot be used, so some stored data may be sent again: %s", _NAME, cause)
+            self._disconnect()
+            if isinstance(cause, apsw.CorruptError | apsw.NotADBError | apsw.SQLError):
                 with suppress(OSError):
                     self._remove()

@@ -6,16 +6,17 @@ Every method is synchronous and runs on the disk lane, as `capsa.node.state.data
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from types import MappingProxyType
 
 import apsw
 from msgspec import Struct
 
-from capsa.core.batches import batched
 from capsa.core.catalog.heads import Chain
 from capsa.core.claims import ReleaseNote
 from capsa.core.ids import NodeId, OwnerId
-from capsa.errors import DiskError, HomeError, NoSpaceError
+from capsa.errors import CapsaError, DiskError, HomeError, NoSpaceError
+from capsa.node.state.buffered_table import BufferedTable
 from capsa.node.state.claims import CLAIMS, ClaimRecords, PageChange
 from capsa.node.state.copies import COPIES, CopyRecords
 from capsa.node.state.database import Database, durably
@@ -33,8 +34,6 @@ REFILLING = "refilling"
 EMPTIED = b"emptied"
 """That value if a home opened without the blocks that it had put."""
 _OPENING_SPACE = 256 * 1024
-_NAMES_TOGETHER = 256
-"""Names that are looked up with one statement: by itself, each would take three times as long."""
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS statements(digest BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
@@ -69,6 +68,7 @@ class State:
         self.old_heads = OldHeads(self.database)
         self.proofs = RecentProofs(self.database)
         self.target_parts = TargetParts(self.database)
+        self._stamps = BufferedTable(self.database, "stamps")
         self.database.write(self._prepare)
         self.offloaded.open()
 
@@ -113,6 +113,8 @@ class State:
             raise DiskError(f"The data directory's state.db cannot be opened ({error}).", "Check the disk.") from error
 
     def close(self) -> None:
+        with suppress(CapsaError):  # the rows stay in the log
+            self._stamps.flush()
         self.database.close()
 
     # --- single values
@@ -235,24 +237,17 @@ class State:
 
     def recall(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> list[int]:
         """Return the indexes of those names under which this very fingerprint is remembered."""
-        known: dict[object, object] = {}
-        for some in batched(names, _NAMES_TOGETHER):
-            marks = ",".join("?" * len(some))
-            rows = self.database.rows(f"SELECT name, stamp FROM stamps WHERE name IN ({marks})", *some)
-            known.update((row[0], row[1]) for row in rows)
+        known = self._stamps.find(names)
         lines = enumerate(zip(names, fingerprints, strict=True))
         return [index for index, (name, fingerprint) in lines if known.get(name) == fingerprint]
 
-    @durably
     def remember(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> None:
         """Remember a fingerprint under each name, in place of an earlier one."""
-        lines = list(zip(names, fingerprints, strict=True))
-        self.database.each("INSERT OR REPLACE INTO stamps VALUES(?,?)", lines)
+        self._stamps.put(dict(zip(names, fingerprints, strict=True)))
 
-    @durably
-    def forget_files(self, names: Collection[bytes]) -> None:
+    def forget_files(self, names: Sequence[bytes]) -> None:
         """Forget the fingerprints under these names."""
-        self.database.each("DELETE FROM stamps WHERE name=?", [(name,) for name in names])
+        self._stamps.remove(names)
 
 
 def _is_full(disk: Disk) -> bool:
