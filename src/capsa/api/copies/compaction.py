@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
+import msgspec
 from blake3 import blake3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -14,6 +18,7 @@ from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.compaction.compactor import Compactor
+from capsa.client.compaction.estimate import IncrementalSurvey, Spans
 from capsa.client.compaction.survey import Rules, Survey
 from capsa.client.copies.replication import glance_at_summary
 from capsa.client.listings.publications import read_publications
@@ -25,6 +30,7 @@ from capsa.core.control.packs import ForgetPieces
 from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
+from capsa.core.keys import Label, derive
 from capsa.core.publications import combine
 
 _MOVED_MAX: Final = 256 * 1024 * 1024
@@ -40,6 +46,7 @@ _FREED_MIN: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 7 * 86400
 _NOTE: Final = "compacted"
 _ESTIMATE_NOTE: Final = "compactable"
+_SPANS_NOTE: Final = "survey"
 
 
 class Compaction(Struct, frozen=True):
@@ -62,19 +69,22 @@ class Compaction(Struct, frozen=True):
 
 async def preview_compaction(connection: HomeConnection, *, puts: bool = False) -> Compaction:
     """Return what `compact` would do if there is room for it."""
-    survey = await _survey(connection, puts=puts)
+    return _preview(await _survey(connection, puts=puts))
+
+
+def _preview(survey: Survey) -> Compaction:
     rewrite = survey.usage.choose(_alive(survey), DEFAULT_SHAPE)
     return _summary(survey, [rewrite] if _is_worth_it(survey, rewrite, asked=True) else [])
 
 
 async def estimate_compactable(connection: HomeConnection) -> int:
-    """Return the bytes that `compact` would free. That reads all listings, so it is remembered for this hour."""
+    """Return the bytes that `compact` would free. That may read from other nodes, so it is remembered for this hour."""
     notes, heads = HomeNotes(connection.home.root), (await connection.contents()).newest.values()
     hour = int(connection.clock.now() // 3600)  # the figure also depends on copies, retentions and publications
     state = blake3(b"%d" % hour + b"".join(sorted(head.digest for head in heads))).digest()
     if (noted := notes.read(_ESTIMATE_NOTE)).startswith(state):
         return int.from_bytes(noted.removeprefix(state), "big")
-    freed = (await preview_compaction(connection)).freed
+    freed = _preview(await _update_survey(connection)).freed
     notes.write(_ESTIMATE_NOTE, state + freed.to_bytes(8, "big"))
     return freed
 
@@ -132,12 +142,31 @@ def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
 
 
 async def _survey(connection: HomeConnection, *, puts: bool, earlier: Survey | None = None) -> Survey:
-    link = connection.link
-    published = combine(await read_publications(link, connection.home.network, own=True)).folders
-    rules = Rules(connection.clock.now(), [folder.key for folder in published], puts)
-    survey = Survey(link, await connection.contents(), rules, DEFAULT_SHAPE, earlier)
+    rules = await _rules(connection, puts=puts)
+    survey = Survey(connection.link, await connection.contents(), rules, DEFAULT_SHAPE, earlier)
     await survey.measure()
     return survey
+
+
+async def _update_survey(connection: HomeConnection) -> Survey:
+    """Return a survey that builds on the last one. That is encrypted, since the sizes of pieces identify files."""
+    notes, rules = HomeNotes(connection.home.root), await _rules(connection, puts=False)
+    cipher = AESSIV(derive(connection.keys.catalog, Label.FILE_STAMP, salt=b"survey of packs"))
+    revoked = (await connection.roster()).revoked_devices(connection.home.owner)
+    # The note opens only under the same conditions. One full survey in each week notices files that were lost.
+    conditions = [ascii((sorted(rules.published), sorted(revoked), rules.now // _PAUSE_SECONDS)).encode()]
+    known: Spans = {}
+    with suppress(InvalidTag, ValueError, msgspec.DecodeError):
+        known = msgspec.msgpack.decode(cipher.decrypt(notes.read(_SPANS_NOTE), conditions), type=Spans)
+    survey = IncrementalSurvey(connection.link, await connection.contents(), rules, DEFAULT_SHAPE)
+    if (spans := await survey.update(known)).keys() != known.keys():
+        notes.write(_SPANS_NOTE, cipher.encrypt(msgspec.msgpack.encode(spans), conditions))
+    return survey
+
+
+async def _rules(connection: HomeConnection, *, puts: bool) -> Rules:
+    published = combine(await read_publications(connection.link, connection.home.network, own=True)).folders
+    return Rules(connection.clock.now(), [folder.key for folder in published], puts)
 
 
 async def _room(connection: HomeConnection, survey: Survey) -> int:

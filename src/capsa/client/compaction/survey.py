@@ -19,6 +19,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import shared_roots
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pack_usage import Footprint, PackUsage, PackUse, estimate_use
 from capsa.core.files.pages import PieceRef, Shape
@@ -58,6 +59,11 @@ class PackedNeed(Struct, frozen=True):
     remote: bool = False
     """Whether it has no local copy."""
 
+    @property
+    def spans_remote_packs(self) -> bool:
+        """Whether its pages would have to be fetched from other nodes to find its pieces."""
+        return self.remote and self.version.blocks != 1
+
 
 class Survey:
     """One look at the catalog and all snapshots."""
@@ -79,18 +85,24 @@ class Survey:
         """How many packed versions the catalog has, and each series."""
         self.has_remote = False
         """Whether any movable version has no local copy."""
+        self.has_unreadable = False
+        """Whether the pages of any version could not be read."""
 
     async def measure(self) -> None:
         """Fill in `usage` and `entries`. What an unreadable snapshot shows is not counted; its claims keep that."""
         remote: dict[PackedNeed, Footprint] = {}
         async for need in self.needs():
-            self.entries[need.series] += 1
-            self.has_remote |= need.remote and need.movable
-            if not need.remote or need.version.blocks == 1:
-                await self._count(need)
-            elif need not in remote:
-                remote[need] = await self._footprint(need.version)
+            await self.add(need, remote)
         await self._count_remote(remote)
+
+    async def add(self, need: PackedNeed, remote: dict[PackedNeed, Footprint]) -> None:
+        """Count a version, or add it to the `remote` ones, which are counted together at the end."""
+        self.entries[need.series] += 1
+        self.has_remote |= need.remote and need.movable
+        if not need.spans_remote_packs:
+            await self._count(need)
+        elif need not in remote:
+            remote[need] = await self._footprint(need.version)
 
     async def _count(self, need: PackedNeed) -> None:
         for use in await self._uses(need):
@@ -144,6 +156,7 @@ class Survey:
                 async for piece in self._pieces(need):
                     uses.add(self.usage.add(*piece))
                 is_whole = True
+            self.has_unreadable |= not is_whole
             for use in uses:
                 use.add_user(None, movable=is_whole)
             self._walked[version.root, packing.offset] = tuple(uses)
@@ -161,9 +174,12 @@ class Survey:
         for piece in self._fetched[place]:
             yield piece
 
-    async def needs(self) -> AsyncIterator[PackedNeed]:
+    async def needs(
+        self, needed: NeededData | None = None, within: Sequence[KeyRange] | None = None
+    ) -> AsyncIterator[PackedNeed]:
         """Yield the packed versions of the catalog, then those of snapshots; the latter maybe repeatedly."""
-        async for some in abatched(self._found(), BATCH_MAX):
+        needed = needed or await NeededData.open(self._link, self._contents)
+        async for some in abatched(self._found(needed, within), BATCH_MAX):
             counts = await ask_copies(self._link, [one[0] for one in some], home=self._home, prove=False)
             for (version, series, is_free), copies in zip(some, counts, strict=True):
                 must_wait = copies.offloaded and (copies.under_replicated or not copies.present)
@@ -171,21 +187,27 @@ class Survey:
                 movable = is_free and durable > 0 and self._rules.allow(version)
                 yield PackedNeed(version, series, movable, durable, copies.offloaded)
 
-    async def _found(self) -> AsyncIterator[tuple[VersionEntry, Series | None, bool]]:
-        needed = await NeededData.open(self._link, self._contents)
-        async for need in needed.in_catalog():
+    async def _found(
+        self, needed: NeededData, within: Sequence[KeyRange] | None
+    ) -> AsyncIterator[tuple[VersionEntry, Series | None, bool]]:
+        async for need in needed.in_catalog(within):
             if (view := need.view) and (version := need.version):
                 for one in view.metadata if version.is_folder_metadata else (version,):
                     if one.packing:
                         yield one, None, can_be_renewed(view, one) and await self._is_own(one.dot.device)
-        groups: defaultdict[tuple[Series, bool], int] = defaultdict(int)
-        for place, snapshot in enumerate(needed.snapshots):
-            groups[(snapshot.device, snapshot.prefix), await self._can_follow(snapshot)] |= 1 << place
-        async for batch in abatched((one async for one in needed.pages.versions() if one[0].packing), BATCH_MAX):
+        groups = await self._group_snapshots(needed)
+        async for batch in abatched((one async for one in needed.pages.versions(within) if one[0].packing), BATCH_MAX):
             views = await self._contents.look_up_all(version.key for version, _ in batch)
             for version, users in batch:
                 for series, is_free in (group for group, snapshots in groups.items() if users & snapshots):
                     yield version, series, is_free and version.root not in shared_roots(views[version.key].removals)
+
+    async def _group_snapshots(self, needed: NeededData) -> Mapping[tuple[Series, bool], int]:
+        """Return the snapshots, as in `Need.snapshots`, by their series and by whether they can be rewritten."""
+        groups: defaultdict[tuple[Series, bool], int] = defaultdict(int)
+        for place, snapshot in enumerate(needed.snapshots):
+            groups[(snapshot.device, snapshot.prefix), await self._can_follow(snapshot)] |= 1 << place
+        return groups
 
     async def _can_follow(self, snapshot: StoredSnapshot) -> bool:
         return snapshot.name != SHARED and await self._is_own(snapshot.device)

@@ -38,7 +38,7 @@ class ListingPages:
 
     def __init__(self, link: HomeLink) -> None:
         self._link = link
-        self._leaves: dict[PageRef, Place] = {}
+        self.leaves: dict[PageRef, Place] = {}
         self.users: defaultdict[PageRef, int] = defaultdict(int)
         """Each page, with the listings that use it."""
         self.lost = 0
@@ -60,7 +60,7 @@ class ListingPages:
         for place, root in enumerate(roots):
             if root is not None:
                 pages.users[root] |= 1 << place
-        levels: defaultdict[int, dict[PageRef, Place]] = defaultdict(dict, {0: pages._leaves})
+        levels: defaultdict[int, dict[PageRef, Place]] = defaultdict(dict, {0: pages.leaves})
         async for ref, top in pages._read_each({ref: fetch_root(ref) for ref in pages.users}):
             levels[top.height][ref] = Place(Child(*top.first, ref, top.entries), top.height, None)
         for height in range(max(levels), 0, -1):
@@ -81,7 +81,7 @@ class ListingPages:
         wanted = None if within is None else KeyRanges(within)
         leaves = {
             ref: versions_on(leaf)
-            for ref, leaf in self._leaves.items()
+            for ref, leaf in self.leaves.items()
             if ref not in skipping and (wanted is None or wanted.within(_span_of(leaf)))
         }
         async for ref, versions in self._read_each(leaves):

@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping
 from math import inf
-from typing import Final
+from typing import Any, Final, Generic, TypeVar
 
 from msgspec import Struct
 
@@ -21,13 +21,29 @@ _SHORT_PACKS: Final = 2
 """A rewrite ends with a short pack of files, and one of folders."""
 
 
+Series = TypeVar("Series", bound=Hashable)
+
+
+class SavedUse(Struct, Generic[Series], frozen=True, array_like=True):
+    """A `PackUse` in a form that can be encoded, and added to others."""
+
+    pack: BlockId
+    size: int
+    pinned: bool
+    series: tuple[Series, ...]
+    offsets: bytes
+    """Where each needed piece begins, as an array of this machine's unsigned integers."""
+    sizes: bytes
+    """The stored size of each piece, in the same form."""
+
+
 class PackUse:
     """What is needed of a pack of `size` bytes, and the `series` of snapshots that need some of it.
 
     It is `pinned` by anything that may not move: rewriting it would then free nothing.
     """
 
-    __slots__ = ("_offsets", "alive", "pinned", "series", "size")
+    __slots__ = ("_offsets", "_sizes", "alive", "pinned", "series", "size")
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -35,6 +51,7 @@ class PackUse:
         self.pinned = False
         self.series: tuple[Hashable, ...] = ()
         self._offsets = array("I")
+        self._sizes = array("I")
 
     @property
     def pieces(self) -> int:
@@ -51,8 +68,12 @@ class PackUse:
         if place < len(self._offsets) and self._offsets[place] == offset:
             return False
         self._offsets.insert(place, offset)
+        self._sizes.insert(place, stored)
         self.alive = min(self.size, self.alive + stored)
         return True
+
+    def save(self, pack: BlockId) -> SavedUse[Any]:
+        return SavedUse(pack, self.size, self.pinned, self.series, self._offsets.tobytes(), self._sizes.tobytes())
 
     def add_user(self, series: Hashable | None, *, movable: bool) -> None:
         """Note who needs some of it: a series of snapshots, or else the catalog."""
@@ -106,6 +127,18 @@ class PackUsage:
         use = self.packs.get(pack) or self.packs.setdefault(pack, PackUse(size))
         self.pieces += use.add_piece(offset, stored)
         return use
+
+    def save(self) -> list[SavedUse[Any]]:
+        """Return the pieces and users that were counted, without estimates."""
+        return [use.save(pack) for pack, use in self.packs.items()]
+
+    def add_saved(self, uses: Iterable[SavedUse[Any]]) -> None:
+        """Count what another usage has saved. A piece that both have counts once."""
+        for saved in uses:
+            use = self.packs.setdefault(saved.pack, PackUse(saved.size))
+            self.pieces += sum(map(use.add_piece, array("I", saved.offsets), array("I", saved.sizes)))
+            for series in (None, *saved.series):
+                use.add_user(series, movable=not saved.pinned)
 
     def may_be_sparse(self, pack: BlockId, size: int, estimate: int) -> bool:
         """Whether a pack would be rewritten if `estimate` bytes were needed in addition to its counted pieces."""

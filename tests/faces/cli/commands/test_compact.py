@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from capsa.api.runtime import SystemClock
+from capsa.client.compaction.survey import Survey
 from capsa.client.link import HomeLink
 from capsa.core.claims import is_page_claim
 from capsa.core.encryption import padme
@@ -315,3 +316,34 @@ def test_compact_says_what_keeps_unused_bytes(ann):
     done = ann("compact")
     assert done.last["pinned"] > 500 * KIB > done.last["freed"]
     assert "share packs with files that cannot be repacked" in " ".join(done.stderr.split())
+
+
+@pytest.mark.full
+def test_du_surveys_only_what_changed_and_agrees_with_a_full_survey(ann, monkeypatch):
+    surveyed, add, now = [], Survey.add, SystemClock().now()
+    monkeypatch.setattr(Survey, "add", lambda self, need, remote: surveyed.append(need) or add(self, need, remote))
+    monkeypatch.setattr(SystemClock, "now", lambda _: now)  # a new week would begin with a full survey
+
+    def compactable():
+        expected = ann("compact", "--dry-run").last["freed"]
+        surveyed.clear()
+        assert ann("du").last["compactable"] == expected
+        return expected
+
+    write(ann.docs, {f"many/{number:03}": text(number, 6 * KIB) for number in range(600)})
+    ann.backup()
+    assert (compactable(), len(surveyed) > 1200) == (0, True)
+    write(ann.docs, {"many/300": b"changed"})
+    ann.backup()
+    assert (compactable(), len(surveyed) < 500) == (0, True)
+    for number in range(100, 600):
+        (ann.docs / f"many/{number}").unlink()
+    ann.backup("--acknowledge")
+    assert compactable() == 0
+    ann("forget", *(one["id"] for one in ann.snapshots()[:2]))
+    assert compactable() > 1000 * KIB
+    (ann.home / "snapshots/survey").write_bytes(b"damaged")
+    ann.backup()
+    assert compactable() > 1000 * KIB
+    ann("compact")
+    assert compactable() == 0
