@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -9,10 +10,13 @@ from types import FrameType
 
 _INTERRUPTED = 130  # as `capsa.faces.cli.exits` has it, which is not there yet
 _OPEN_FILES_MIN = 1024  # as `capsa.core.health.diagnosis.machine` has it
+_OBJECTS_BETWEEN_COLLECTIONS = 10_000
+"""With Python's 700, the garbage collector looks at the records of each batch of files many times."""
 
 
 def main() -> int:
     """Run what was typed; the exit code."""
+    gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:  # it may be ignored, as under nohup(1)
         signal.signal(signal.SIGINT, _interrupt)
     from capsa.platform.limits import allow_open_files
@@ -20,7 +24,10 @@ def main() -> int:
     allow_open_files(_OPEN_FILES_MIN, 4 * _OPEN_FILES_MIN)
     from capsa.faces.cli import main as run
 
-    return run()
+    try:
+        return run()
+    finally:
+        gc.freeze()  # the interpreter would search all objects for cycles before it exits
 
 
 def _interrupt(_: int, frame: FrameType | None) -> None:

@@ -100,7 +100,8 @@ class Maintenance(Component):
                 await self._save_value(_MAINTAINED, done := replace(done, collected=now))
         if is_upkeep_due(now, done.scrubbed):
             await self._save_value(_MAINTAINED, replace(done, scrubbed=now))  # first, so that a failure is not repeated
-            await self.scrubber.scrub_until(loop_time() + _SCRUB_SECONDS)
+            if not self._storage.was_empty:  # otherwise this command has written and checked every block
+                await self.scrubber.scrub_until(loop_time() + _SCRUB_SECONDS)
             await self._repairer.mend()
 
     async def _may_collect(self) -> bool:

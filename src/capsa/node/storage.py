@@ -58,6 +58,8 @@ class Storage:
         """Refuses blocks of cancelled puts, too."""
         self.guests = QuotaStore(self.puts, own=config.owner, capacity=config.capacity)
         """Refuses other owners' blocks beyond the capacity, too."""
+        self.was_empty = False
+        """Whether the store had no block when it was opened."""
         self.released = asyncio.Event()
         """Set when the store keeps a release: there may be something to collect."""
         self.offloading = asyncio.Lock()
@@ -145,7 +147,8 @@ class Storage:
 
     async def _note_loss(self, workers: Workers) -> None:
         """Note a store that lost all its blocks. Once a command has written to it, it would not seem empty again."""
-        if not (await self.store.stats()).blocks:
+        self.was_empty = not (await self.store.stats()).blocks
+        if self.was_empty:
             known = await workers.run(Lane.DISK, self.state.copies.known_parts)
             if known:
                 await workers.run(Lane.DISK, self.state.set_value, REFILLING, EMPTIED)

@@ -12,7 +12,7 @@ import shutil
 from collections import deque
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -234,6 +234,7 @@ class SystemDisk:
 
     def __init__(self, root: Path) -> None:
         self._root = root
+        self._join = lru_cache(_LATELY)(root.joinpath)  # the same few files are checked after every write
         self._file = partial(SystemFile, uncached=UncachedReader())
 
     def open(self, name: str, *, create: bool = False) -> SystemFile:
@@ -249,10 +250,10 @@ class SystemDisk:
 
     def names(self, folder: str) -> list[str]:
         path = self._root / folder
-        return sorted(entry.name for entry in path.iterdir()) if path.is_dir() else []
+        return sorted(os.listdir(path)) if path.is_dir() else []  # noqa: PTH208 - a path for each name is slow
 
     def _path(self, name: str) -> Path:
-        return self._root / name
+        return self._join(name)
 
     def file_status(self, name: str) -> FileStatus | None:
         """Return what a name leads to, through links; None if there is no such file or folder."""

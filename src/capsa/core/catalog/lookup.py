@@ -48,6 +48,8 @@ def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[s
     below: dict[str, str] = {}
     # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
     for place in sorted(asked | folders | {key + SEPARATOR for key in asked}):
+        if ahead.is_beyond(place):
+            continue
         if not place.endswith(SEPARATOR):
             if (view := (yield from ahead.first_in(KeyRange.only(place)))) is not None:
                 views[place] = view
@@ -79,8 +81,15 @@ class _Ahead:
         self._wanted = wanted
         self._cursor = UnionCursor(roots, KeyRange())
         self._view: KeyView | None = None
+        self._has_ended = False
         self._passed: dict[str, KeyView] = {}
         """The `wanted` keys that the cursor has passed, since they have no current version."""
+
+    def is_beyond(self, place: str) -> bool:
+        """Whether it is known without reading that nothing is stored at a place, as for most keys of a first backup."""
+        if place in self._passed:
+            return False
+        return self._has_ended if self._view is None else self._view.key[: len(place)] > place
 
     def first_in(self, keys: KeyRange) -> Steps[KeyView | None]:
         """Return the first key of a range that has a current version, or its lowest if that has any entries.
@@ -98,4 +107,5 @@ class _Ahead:
             if view.key in self._wanted:
                 self._passed[view.key] = view
             self._view = yield from self._cursor.next_key()
+        self._has_ended = self._view is None
         return None

@@ -13,7 +13,7 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import AsyncIterator, Mapping, Sequence, Set
+from collections.abc import AsyncIterator, Hashable, Mapping, Sequence, Set
 from contextlib import asynccontextmanager
 from itertools import product
 from typing import Final
@@ -255,18 +255,24 @@ class Census(Component):
         statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Replication, int]]()
         members = dict.fromkeys((me, *self._peers.members.others()), HolderStatus.OFFLINE)
         rule, computers = self._storage.copy_rule(self._config.owner), self._peers.members.other_computers()
-        for _, part, claimed in ranges:
+        alike = dict[Hashable, Replication]()
+
+        def grade_range(part: WatchedPart, claimed: ClaimRange) -> Replication:
             one = ClaimRange(claimed.claim, claimed.first, claimed.blocks, rule.wanted(claimed.copies))
             enough = replace(claimed, copies=rule.goal(claimed.copies))
             grade = grade_other(enough, part.holders(statuses), statuses, home=part.home, me=me, computers=computers)
             waived = one.copies - enough.copies
             elsewhere = {node: bits for node, bits in part.held.items() if node != part.home}
             remote = count_copies([one], elsewhere, members)[one.claim].durable - 1
-            before, known = found.get(one.claim, (Replication(grade, remote), 0))
-            found[one.claim] = (
-                Replication(max(before.grade, grade), min(before.remote, remote), one.copies, waived=waived),
-                known + one.blocks,
-            )
+            return Replication(grade, remote, one.copies, waived=waived)
+
+        for digest, part, one in ranges:
+            if (kind := (digest, _kind_of(one, [*part.held.values(), *part.holders(statuses).values()]))) not in alike:
+                alike[kind] = grade_range(part, one)
+            new = alike[kind]
+            before, known = found.get(one.claim, (new, 0))
+            worse = replace(new, grade=max(before.grade, new.grade), remote=min(before.remote, new.remote))
+            found[one.claim] = worse, known + one.blocks
         return found
 
     async def count(self, claims: Sequence[bytes], *, only_part: bytes = b"") -> dict[bytes, WatchedCopies]:
@@ -506,3 +512,10 @@ async def _patiently(node: NodeId) -> AsyncIterator[None]:
             yield
     except (CapsaError, TimeoutError) as error:
         _log.debug("node %s did not say what it has of other computers: %s", node.hex()[:8], error)
+
+
+def _kind_of(claim: ClaimRange, holdings: Sequence[int]) -> Hashable:
+    """Return all that the grade of a claim within a part depends on. The thousand files of a part are mostly alike."""
+    every = (1 << claim.blocks) - 1
+    held = tuple([bits >> claim.first & every for bits in holdings])
+    return claim.blocks, claim.copies, claim.offloaded, claim.shed, held

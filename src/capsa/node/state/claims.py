@@ -74,12 +74,13 @@ SELECT claim FROM stale WHERE since < ? AND NOT EXISTS (
         successor IN (SELECT claim FROM short) OR successor IN (SELECT claim FROM puts)))
 LIMIT 1024
 """
-_INCOMPLETE = "SELECT 1 FROM pages JOIN short USING (claim) LIMIT 1"
-_AT_HOME_ONLY = "SELECT 1 FROM pages JOIN short USING (claim) WHERE durable < 2 LIMIT 1"
+_INCOMPLETE = "SELECT 1 FROM pages CROSS JOIN short USING (claim) LIMIT 1"
+_AT_HOME_ONLY = "SELECT 1 FROM pages CROSS JOIN short USING (claim) WHERE durable < 2 LIMIT 1"
 _ALL = "SELECT claim FROM replaced_pages LIMIT ?"
 _NEVER_COMPLETE = "SELECT claim FROM replaced_pages WHERE NOT complete LIMIT ?"
 _NEVER_OUT = """
-SELECT claim FROM replaced_pages WHERE NOT complete AND claim IN (SELECT claim FROM short WHERE durable < 2) LIMIT ?
+SELECT claim FROM replaced_pages WHERE NOT complete
+    AND EXISTS (SELECT 1 FROM short WHERE short.claim = replaced_pages.claim AND durable < 2) LIMIT ?
 """
 
 

@@ -43,7 +43,10 @@ SELECT DISTINCT claim FROM items WHERE owner = (SELECT owner FROM owners WHERE i
         SELECT 1 FROM releases WHERE releases.owner = items.owner AND releases.claim = items.claim)
     ORDER BY claim LIMIT ?3
 """
-_RELEASED: Final = "SELECT 1 FROM releases WHERE owner = (SELECT owner FROM owners WHERE id = ?) AND claim = ? LIMIT 1"
+_RELEASED: Final = """
+SELECT claim FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
+    WHERE owner = (SELECT owner FROM owners WHERE id = ?)
+"""
 
 
 class Coverage:
@@ -85,7 +88,8 @@ class Coverage:
 
     def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
         """Return those of an owner's claims of which a release is here."""
-        return {claim for claim in claims if self._db.execute(_RELEASED, (owner, claim)).fetchall()}
+        rows = self._db.execute(_RELEASED, (apsw.carray(tuple(claims)), owner)) if claims else ()
+        return {claim for (claim,) in rows}
 
     def ended_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
         """Return the next claims of an owner that ended, though no release is here, in order."""
