@@ -9,8 +9,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Container, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeAlias
@@ -81,13 +81,17 @@ class Finished:
     seconds: float
     cpu: Cpu
     peak_bytes: int
+    written_bytes: int = 0
+    """What it wrote to files."""
 
 
 Check: TypeAlias = Callable[[dict[str, Any]], None]
 
 
-def run(words: Sequence[str | Path], *, said: bytes = b"", check: Check | None = None) -> Finished:
-    """Run a process to its end, with `said` on its stdin; `FailedError` unless it exits with 0.
+def run(
+    words: Sequence[str | Path], *, said: bytes = b"", check: Check | None = None, accepted: Container[int] = (0,)
+) -> Finished:
+    """Run a process to its end, with `said` on its stdin; `FailedError` unless its exit status is `accepted`.
 
     With a `check`, each line is given to that and not kept: what this process holds when it starts another is counted
     by the system as memory of that one, too.
@@ -101,19 +105,28 @@ def run(words: Sequence[str | Path], *, said: bytes = b"", check: Check | None =
         try:
             with process.stdin as stdin:
                 stdin.write(said)
+            written_bytes = _written_at_exit(process.pid)
             _, status, usage = os.wait4(process.pid, 0)  # says what this one process used, which `wait` does not
             process.returncode = os.waitstatus_to_exitcode(status)
         finally:
             if process.returncode is None:
                 process.kill()
                 process.wait()
-        if process.returncode:
+        if process.returncode not in accepted:
             raise FailedError(f"{' '.join(map(str, words))[:200]} ended with {process.returncode}.")
         seconds = time.perf_counter() - began
         told.seek(0)
         for line in told:
             take(json.loads(line))
-    return Finished(lines, seconds, Cpu(usage.ru_utime, usage.ru_stime), usage.ru_maxrss * 1024)
+    return Finished(lines, seconds, Cpu(usage.ru_utime, usage.ru_stime), usage.ru_maxrss * 1024, written_bytes)
+
+
+def _written_at_exit(pid: int) -> int:
+    """Wait for the end of a process without reaping it; return the bytes that it wrote, or 0 if Linux does not tell."""
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+    with suppress(OSError):  # only root may read this of a process that has ended
+        return int(dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())["wchar"])
+    return 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,10 +30,10 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("sections", nargs="*", metavar="SECTION", help=f"{', '.join(SECTIONS)} (all)")
     add("--before", type=Path, metavar="PROGRAM", help="an earlier capsa, to compare the rates of put and get with")
     add("--without-peers", action="store_true", help="leave out restic and Borg")
-    add("--whole", action="store_true", help="tree: all of the source; growth and target: ten times more, too")
-    add("--trees", type=int, default=1, choices=range(1, 27), metavar="N", help="tree: so many different copies (1)")
+    add("--whole", action="store_true", help="tree: all of the source; growth: ten times more, too")
+    add("--trees", type=int, default=1, choices=range(1, 27), metavar="N", help="tree, target: so many copies (1)")
     add("--nights", type=int, default=365, help="year: how many (365)")
-    add("--turns", type=int, default=3, help="linux, growth, media, small: runs that medians are taken of (3)")
+    add("--turns", type=int, default=3, help="runs that medians are taken of (3)")
     add("--scale", type=float, default=1.0, help="the share of the data to use; the goals are for all of it (1)")
     add("--json", action="store_true", help="print a JSON line for each row instead of a table")
     add("--source", type=Path, default=Path("/usr/src/linux-source-6.1.tar.xz"), help="the archive (%(default)s)")
@@ -56,7 +56,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     with telling_failures():
         ground.check(options.folder, options.scale * max(_ROOM, options.whole * options.trees * _ROOM_OF_A_WHOLE_TREE))
         wanted = {} if options.without_peers or set(names) <= {"small", "line", "year"} else PACKAGES
-        if set(names) <= {"linux", "growth", "target", "line"}:
+        if set(names) <= {"linux", "growth", "disk", "target", "line"}:
             wanted = {name: package for name, package in wanted.items() if name == "restic"}
         peers = {name: package.obtain(options.cache / "tools" / name) for name, package in wanted.items()}
         setup = Setup(

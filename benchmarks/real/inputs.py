@@ -95,6 +95,17 @@ def make_notes(folder: Path, count: int) -> None:
         path.write_bytes(b"%d\n" % number + text[start : start + chance.randint(200, 6000)])
 
 
+def make_modules(folder: Path, count: int) -> None:
+    """Write `count` excerpts of Python's library, 12 in each folder. Half are below 5 kB, and they average 11 kB."""
+    chance = random.Random(0)
+    text = b"".join(path.read_bytes() for path in sorted(Path(os.__file__).parent.glob("*.py")))
+    for number in range(count):
+        size = min(300_000, int(chance.lognormvariate(8.5, 1.3)))
+        path, start = folder / f"{number // 500}/{number // 12}/{number}.py", chance.randrange(len(text) - size)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(b"# %d\n" % number + text[start : start + size])
+
+
 def change_tree(tree: Path, night: int) -> None:
     """Insert a line into 1 % of the files. The same `night` makes the same changes."""
     chance = random.Random(f"night {night}")

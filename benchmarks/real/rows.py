@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from math import nan
 
 from benchmarks.goals import Goal
 from benchmarks.real.systems import Cost
@@ -69,3 +70,14 @@ def cpu(what: str, costs: Mapping[str, Cost], bound: float | None = None) -> Row
     """Return the row of a step's CPU time."""
     figures = {name: sum(cost.cpu.values()) for name, cost in costs.items()}
     return Row(f"{what}: CPU, s", figures, "restic", at_most(bound), costs["capsa"].cpu)
+
+
+def wall_time(what: str, costs: Mapping[str, Cost], bound: float | None = None) -> Row:
+    """Return the row of the time that a step's command took."""
+    return Row(f"{what}: time, s", {name: cost.seconds for name, cost in costs.items()}, "restic", at_most(bound))
+
+
+def written(what: str, costs: Mapping[str, Cost], bound: float) -> Row:
+    """Return the row of the bytes that a step wrote to any disk, for each byte that it stored."""
+    figures = {name: cost.written_bytes / cost.stored or nan for name, cost in costs.items()}
+    return Row(f"{what}: bytes written per byte", figures, "", at_most(bound))

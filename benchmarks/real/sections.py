@@ -21,8 +21,8 @@ from benchmarks.network import check_durable, network
 from benchmarks.peers.tools import Program
 from benchmarks.processes import FailedError, Place
 from benchmarks.real import inputs
-from benchmarks.real.rows import Row, at_most, cpu, stored
-from benchmarks.real.systems import Capsa, Cost, Peer, backup_to_target, capsa
+from benchmarks.real.rows import Row, at_most, cpu, stored, wall_time, written
+from benchmarks.real.systems import Capsa, Cost, LoneOwner, Peer, capsa
 from benchmarks.workloads.small import FILE_SIZE, make_tree
 from benchmarks.workloads.uplink import DELAY_SECONDS, RATE
 from tests.later import VARIABLE, set_ahead
@@ -72,7 +72,7 @@ def _systems(folder: Path, setup: Setup) -> Iterator[_Systems]:
         yield _Systems(nodes, peers)
 
 
-def _restore(system: Capsa | Peer, source: Path, digest: bytes, *snapshot: int) -> Cost:
+def _restore(system: Capsa | LoneOwner | Peer, source: Path, digest: bytes, *snapshot: int) -> Cost:
     """Restore a folder beside its source; `FailedError` unless it has this digest."""
     with ground.room(source.with_name("restored")) as target:
         cost = system.restore(source.name, target, *snapshot)
@@ -147,16 +147,21 @@ def growth(folder: Path, setup: Setup) -> Iterator[Row]:
             aged = time.monotonic() + AGE_SECONDS
             with _systems(room, setup) as systems:
                 time.sleep(max(0, aged - time.monotonic()))
-                yield cpu(f"{files:,} files, first backup", systems.backup(source))
+                yield cpu(f"{files:,} files, first backup", systems.backup(source), 2.5 if files == 50_000 else None)
                 night = _median([_change_one(systems, source, turn % count) for turn in range(setup.turns)])
                 yield cpu(f"{files:,} files, one changed", night, 0.8 if files == 50_000 else None)
                 yield _largest_process(night)
-                systems.capsa.command("du", source.name)  # builds the index of names
+                systems.capsa.command("du")  # builds the index of names, and the survey of the packs
+                _change_one(systems, source, count - 1)
                 first, again = (sum(systems.capsa.command("du").cpu.values()) for _ in range(2))
-                costs.append({"one changed": sum(night["capsa"].cpu.values()), "first du": first, "repeated du": again})
+                costs.append(
+                    {"one changed": sum(night["capsa"].cpu.values()), "du after a backup": first, "repeated du": again}
+                )
                 if files == 5_000:
                     yield _take_out(systems, source, count, setup)
-        for what, bound in (("one changed", 11), ("first du", 3), ("repeated du", 3)) if len(costs) > 1 else ():
+        for what, bound in (
+            (("one changed", 11), ("du after a backup", 3), ("repeated du", 3)) if len(costs) > 1 else ()
+        ):
             figures = {"capsa": costs[-1][what], "a tenth": costs[-2][what]}
             yield Row(f"{files:,} files, {what}: CPU, s", figures, "a tenth", at_most(bound))
 
@@ -169,7 +174,7 @@ def _change_one(systems: _Systems, source: Path, number: int) -> dict[str, Cost]
 def _take_out(systems: _Systems, source: Path, count: int, setup: Setup) -> Row:
     """Make 30 snapshots in all, and remove one file from them."""
     chance, path = random.Random(2), inputs.note_path(0)
-    for _ in range(setup.scaled(30) - 1 - setup.turns):
+    for _ in range(setup.scaled(30) - 2 - setup.turns):
         _change_one(systems, source, chance.randrange(count))
     costs = {"capsa": systems.capsa.command("rm", "--from-snapshots", f"{source.name}/{path}")}
     costs |= {name: peer.take_out(source, path) for name, peer in systems.peers.items() if name == "restic"}
@@ -228,29 +233,67 @@ def media(folder: Path, setup: Setup) -> Iterator[Row]:
     yield from _rates("media", folder, setup, lambda path: inputs.make_media(path, files), (0.95, 0.95))
 
 
+def disk(folder: Path, setup: Setup) -> Iterator[Row]:
+    """Back up generated source files, photos and notes to a target, as an owner without members does."""
+    inputs.make_modules(modules := folder / "modules", setup.scaled(10_000))
+    inputs.make_notes(notes := folder / "notes", setup.scaled(50_000))
+    aged, photos = time.monotonic() + AGE_SECONDS, inputs.make_media(folder / "photos", setup.scaled(100))
+    for what, local_copy, bound in (("photos", "yes", 2.1), ("photos, no local copy", "no", 1.1)):
+        costs = _median([_first_to_disk(photos, setup, "--local-copy", local_copy) for _ in range(setup.turns)])
+        yield wall_time(what, costs, 1)
+        yield written(what, costs, bound)
+    time.sleep(max(0, aged - time.monotonic()))
+
+    turns, digest = [], inputs.digest(modules)
+    for _ in range(setup.turns):
+        with _on_disks(modules, setup) as systems:
+            first = _back_up_each(systems, modules)
+            turns.append((first, {name: _restore(system, modules, digest) for name, system in systems.items()}))
+    first, restored = map(_median, zip(*turns, strict=True))
+    yield cpu("10,000 files, first backup", first, 1.7)
+    yield wall_time("10,000 files, first backup", first, 2.2)
+    yield cpu("10,000 files, recovered and restored", restored, 1.8)
+    yield from _nights_on_disk("10,000 files", modules, setup, 2.5)
+    yield from _nights_on_disk("50,000 files", notes, setup, 1)
+
+
+def _nights_on_disk(what: str, source: Path, setup: Setup, bound: float) -> Iterator[Row]:
+    with _on_disks(source, setup) as systems:
+        _back_up_each(systems, source)
+        yield cpu(f"{what}, unchanged", _median([_back_up_each(systems, source) for _ in range(setup.turns)]), bound)
+        turns, file = [], next(path for path in inputs.walk(source) if path.is_file())
+        for _ in range(setup.turns):
+            inputs.insert(file, 0, b"one more line\n")
+            turns.append(_back_up_each(systems, source))
+        yield cpu(f"{what}, one changed", _median(turns), bound)
+
+
 def target(folder: Path, setup: Setup) -> Iterator[Row]:
-    """Back up photos and the source tree to a target; with `whole`, also ten times as many photos."""
-    for files in (300, 3000) if setup.whole else (300,):
-        with ground.room(folder / "media") as room:
-            costs = _to_one_disk(inputs.make_media(room / "media", setup.scaled(files)), setup)
-        rates = {name: cost.stored / 1e6 / cost.seconds for name, cost in costs.items()}
-        yield Row(f"{files:,} photos to a target: MB/s", rates, "restic", Goal(1, True))
-        yield _largest_process(costs)
-    inputs.copy_tree(inputs.source_tree(setup.source, setup.cache), ("",), source := folder / "tree", setup.scale, 0)
-    yield cpu("Linux to a target", costs := _to_one_disk(source, setup), 2)
+    """Back up the whole source tree to a target, without a local copy; with `trees`, so many different copies."""
+    unpacked, source = inputs.source_tree(setup.source, setup.cache), folder / "tree"
+    for shift in range(setup.trees):
+        inputs.copy_tree(unpacked, ("",), source / str(shift), setup.scale, shift)
+    yield cpu("Linux to a target", costs := _first_to_disk(source, setup, "--local-copy", "no"), 2)
     yield stored("Linux to a target", costs, 1.2)
     yield _largest_process(costs)
 
 
-def _to_one_disk(source: Path, setup: Setup) -> dict[str, Cost]:
-    """Have each system make its first backup of a folder, beside that folder."""
+@contextmanager
+def _on_disks(source: Path, setup: Setup, *options: str) -> Iterator[Mapping[str, LoneOwner | Peer]]:
+    """Give each system an empty target beside a folder."""
+    with ground.room(source.with_name("disks")) as room:
+        peers = {name: Peer(name, program, room / name) for name, program in setup.peers.items()}
+        yield {"capsa": LoneOwner(room / "capsa", *options), **peers}
+
+
+def _back_up_each(systems: Mapping[str, LoneOwner | Peer], source: Path) -> dict[str, Cost]:
     os.sync()
-    with ground.room(source.with_name("capsa")) as room:
-        costs = {"capsa": backup_to_target(source, room)}
-    for name, program in setup.peers.items():
-        with ground.room(source.with_name(name)) as room:
-            costs[name] = Peer(name, program, room / name).backup(source)
-    return costs
+    return {name: system.backup(source) for name, system in systems.items()}
+
+
+def _first_to_disk(source: Path, setup: Setup, *options: str) -> dict[str, Cost]:
+    with _on_disks(source, setup, *options) as systems:
+        return _back_up_each(systems, source)
 
 
 def _largest_process(costs: Mapping[str, Cost]) -> Row:
@@ -343,4 +386,6 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     yield _came_back("year", compacted)
 
 
-SECTIONS = {section.__name__: section for section in (tree, linux, growth, tar, dump, media, target, small, line, year)}
+SECTIONS = {
+    section.__name__: section for section in (tree, linux, growth, tar, dump, media, disk, target, small, line, year)
+}

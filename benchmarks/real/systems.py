@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +41,7 @@ class Cost:
     cpu: dict[str, float]
     peak_bytes: int
     seconds: float
+    written_bytes: int = 0
 
     @property
     def stored(self) -> int:
@@ -163,13 +164,36 @@ def capsa(folder: Path, place: Place) -> Iterator[Capsa]:
             yield Capsa(owner, holders, owning)
 
 
-def backup_to_target(source: Path, folder: Path) -> Cost:
-    """Back up from a new home in `folder` to a target beside it, without a local copy and without a running node."""
-    home, target = Home("home", folder / "home"), folder / "target"
-    target.mkdir(parents=True)
-    home.run("--quiet", "init", "--no-passphrase")
-    done = home.run("--quiet", "backup", source, "--to", target, "--local-copy", "no")
-    return Cost(_growth(Counter(), target), {"command": done.cpu.total}, done.peak_bytes, done.seconds)
+class LoneOwner:
+    """A new home with a passphrase in `folder`, and a target beside it. No node runs."""
+
+    def __init__(self, folder: Path, *options: str) -> None:
+        """Every backup gets the `options`."""
+        self._home = Home("home", folder / "home", Place(within=("env", "CAPSA_PASSPHRASE=only for a benchmark")))
+        self._target = folder / "target"
+        self._options = options
+        self._target.mkdir(parents=True)
+        self._phrase: str = self._home.ask("--quiet", "init")["phrase"]
+
+    def backup(self, source: Path) -> Cost:
+        """Back up a folder to the target."""
+        before = usage(self._target)
+        words = self._home.words("--quiet", "backup", source, "--to", self._target, *self._options)
+        done = run(words, accepted=(0, 4))  # 4 says that the target is on the same disk as the folder
+        os.sync()
+        return _cost_of(done, _growth(before, self._target))
+
+    def restore(self, name: str, target: Path) -> Cost:
+        """Recover in a new home, and restore a folder into `target`."""
+        home = replace(self._home, root=self._home.root.with_name("recovered"))
+        words = home.words("--quiet", "recover", "--from", self._target, "--phrase-file", "-", "--replaces", "")
+        first, then = run(words, said=self._phrase.encode()), home.run_quietly("restore", name, "-o", target)
+        cpu = {"recover": first.cpu.total, "restore": then.cpu.total}
+        return Cost({}, cpu, max(first.peak_bytes, then.peak_bytes), first.seconds + then.seconds)
+
+
+def _cost_of(command: Finished, growth: dict[str, int]) -> Cost:
+    return Cost(growth, {"command": command.cpu.total}, command.peak_bytes, command.seconds, command.written_bytes)
 
 
 class Peer:
@@ -209,4 +233,4 @@ class Peer:
         before = usage(self._repository)
         done = run([*alone, self._program.path, *quiet, *arguments])
         os.sync()
-        return Cost(_growth(before, self._repository), {"command": done.cpu.total}, done.peak_bytes, done.seconds)
+        return _cost_of(done, _growth(before, self._repository))
