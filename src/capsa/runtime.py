@@ -36,7 +36,7 @@ class Entropy(Protocol):
 
 
 class Lane(StrEnum):
-    """A serial queue for blocking work: one job at a time, in the order given."""
+    """A queue for blocking work. All but `PARALLEL` run one job at a time, in the order given."""
 
     DISK = "disk"
     """Everything that writes: segments, the index, `state.db`."""
@@ -48,6 +48,8 @@ class Lane(StrEnum):
     """Hashing, sealing and file reading of a command."""
     CIPHER = "cipher"
     """Sealing of a large file's chunks, while the seal lane reads the next ones."""
+    PARALLEL = "parallel"
+    """Computations that share no state. As many may run at once as there are cores."""
 
 
 class Workers(Protocol):

@@ -6,7 +6,7 @@ import threading
 from contextlib import closing
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.runtime import Lane
+from capsa.runtime import Lane, concurrently
 
 
 async def test_the_named_lanes_start_at_once_and_the_others_when_they_are_used():
@@ -21,3 +21,10 @@ async def test_the_named_lanes_start_at_once_and_the_others_when_they_are_used()
         await workers.run(Lane.SEAL, int)
         assert started() == ["capsa-care", "capsa-seal"]
     assert started() == []
+
+
+async def test_the_parallel_lane_runs_a_job_on_each_core_at_once(monkeypatch):
+    monkeypatch.setattr("capsa.api.runtime.usable_cores", lambda: 3)
+    all_there = threading.Barrier(3, timeout=60)
+    with closing(ThreadWorkers()) as workers:
+        assert sorted(await concurrently(workers.run(Lane.PARALLEL, all_there.wait) for _ in range(3))) == [0, 1, 2]

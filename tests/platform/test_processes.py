@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import subprocess
 import sys
 import time
@@ -13,7 +14,7 @@ import pytest
 
 from capsa.errors import UsageError
 from capsa.platform import processes
-from capsa.platform.limits import has_crashed, peak_memory
+from capsa.platform.limits import has_crashed, peak_memory, usable_cores
 from capsa.platform.terminal import without_window
 
 starts_processes = pytest.mark.steady
@@ -109,3 +110,7 @@ def test_refreshing_keeps_an_unchanged_time_zone():
 def test_the_peak_of_memory_is_counted_in_bytes():
     used = b"x" * (16 << 20)
     assert len(used) < peak_memory() < 1 << 36
+
+
+def test_a_process_may_use_some_of_the_cores():
+    assert 1 <= usable_cores() <= os.cpu_count()

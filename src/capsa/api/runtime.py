@@ -10,12 +10,16 @@ from contextlib import suppress
 from functools import partial
 from queue import SimpleQueue
 from threading import Thread
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, Final, ParamSpec, TypeVar
 
 from capsa.platform.entropy import SystemEntropy
+from capsa.platform.limits import usable_cores
 from capsa.runtime import Lane
 
 __all__ = ["SystemClock", "SystemEntropy", "ThreadWorkers"]
+
+_PARALLEL_MAX: Final = 8
+"""One thread that reads files cannot keep more than these busy."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -29,20 +33,20 @@ class SystemClock:
 
 
 class ThreadWorkers:
-    """One thread for each lane. Those of the `started` lanes start at once, and the others when they are first used."""
+    """The threads of all lanes. Those of the `started` lanes start at once, and the others when they are first used."""
 
     def __init__(self, *started: Lane) -> None:
-        self._lanes = {lane: _Thread(f"capsa-{lane}") for lane in started}
+        self._lanes = {lane: _LaneThreads(lane) for lane in started}
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         if lane not in self._lanes:
-            self._lanes[lane] = _Thread(f"capsa-{lane}")
+            self._lanes[lane] = _LaneThreads(lane)
         done: asyncio.Future[R] = asyncio.get_running_loop().create_future()
         self._lanes[lane].put(done, partial(fn, *args, **kwargs))
         try:
             return await done
         finally:
-            del done  # as in `_Thread._do`
+            del done  # as in `_LaneThreads._do`
 
     def close(self) -> None:
         """Wait for what was handed over and end the threads."""
@@ -51,19 +55,21 @@ class ThreadWorkers:
         self._lanes.clear()
 
 
-class _Thread:
-    """Does jobs in order, and wakes the loop once for all that ended meanwhile.
+class _LaneThreads:
+    """Begins the jobs of a lane in order, and wakes the loop once for all that ended meanwhile.
 
     An executor of the standard library wakes it for each, and takes several locks besides: four times the CPU time
     where many small jobs are under way.
     """
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, lane: Lane) -> None:
         self._jobs: SimpleQueue[tuple[asyncio.Future[Any], Callable[[], Any]] | None] = SimpleQueue()
         self._ended: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
         self._waking: asyncio.AbstractEventLoop | None = None
-        self._thread = Thread(target=self._work, name=name, daemon=True)
-        self._thread.start()
+        count = min(usable_cores(), _PARALLEL_MAX) if lane is Lane.PARALLEL else 1
+        self._threads = [Thread(target=self._work, name=f"capsa-{lane}", daemon=True) for _ in range(count)]
+        for thread in self._threads:
+            thread.start()
 
     def put(self, done: asyncio.Future[R], work: Callable[[], R]) -> None:
         """Hand over a job; its outcome is that of `done`. It is left out if that is cancelled before its turn."""
@@ -71,8 +77,10 @@ class _Thread:
 
     def close(self) -> None:
         """Wait until all is done."""
-        self._jobs.put(None)
-        self._thread.join()
+        for _ in self._threads:
+            self._jobs.put(None)
+        for thread in self._threads:
+            thread.join()
 
     def _work(self) -> None:
         while (job := self._jobs.get()) is not None:

@@ -17,9 +17,8 @@ if sys.version_info >= (3, 14):
 else:
     from backports import zstd
 
-_LEVEL: Final = 6
-_QUICK_LEVEL: Final = 3
-"""It takes a third of the time, and 7 % more room. That pays for large files: a small one's time goes elsewhere."""
+_LEVEL: Final = 3
+"""Level 6 takes three times as long for source code, and saves 7 % of the space."""
 _WINDOW_LOG_MAX: Final = 21
 """A frame may ask for a window of 2 MiB."""
 _DECOMPRESSION: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
@@ -32,13 +31,13 @@ class Compressor:
     """Compresses many texts with the same memory; for one thread at a time."""
 
     def __init__(self) -> None:
-        self._usual, self._quick = zstd.ZstdCompressor(_LEVEL), zstd.ZstdCompressor(_QUICK_LEVEL)
+        self._zstd = zstd.ZstdCompressor(_LEVEL)
 
-    def shrink(self, plain: Buffer, *, quickly: bool = False) -> bytes | None:
+    def shrink(self, plain: Buffer) -> bytes | None:
         """Return the frame of some bytes; None if it would save too little."""
         if len(plain) > 4 * _SAMPLES * _SAMPLE_SIZE and not self.may_shrink(plain):
             return None
-        frame = (self._quick if quickly else self._usual).compress(plain, zstd.ZstdCompressor.FLUSH_FRAME)
+        frame = self._zstd.compress(plain, zstd.ZstdCompressor.FLUSH_FRAME)
         return frame if 100 * len(frame) <= (100 - _SAVED_PERCENT_MIN) * len(plain) else None
 
     def may_shrink(self, plain: Buffer) -> bool:
@@ -46,7 +45,7 @@ class Compressor:
         step, view = len(plain) // (_SAMPLES + 1), memoryview(plain)
         size = min(step, _SAMPLE_SIZE)
         samples = b"".join(view[step * place :][:size] for place in range(1, _SAMPLES + 1))
-        return self.shrink(samples, quickly=True) is not None
+        return self.shrink(samples) is not None
 
 
 def decompress(frame: Buffer, size_max: int) -> bytes:

@@ -34,6 +34,14 @@ def allow_open_files(needed: int, wanted: int) -> None:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (wanted if hard < 0 else min(wanted, hard), hard))
 
 
+def usable_cores() -> int:
+    """Return on how many cores this process may run."""
+    if sys.platform == "linux":
+        return len(os.sched_getaffinity(0))
+    else:
+        return os.cpu_count() or 1
+
+
 def lower_priority(niceness: int) -> None:
     """Let this process and its children yield the processor to others. Windows has one level for any `niceness`."""
     if sys.platform == "win32":

@@ -149,6 +149,12 @@ class SegmentLog:
             self._mark(current)
         self._current = current
 
+    def next_header(self) -> SegmentHeader:
+        """Use up the next number, and return the header of a new segment with that number."""
+        header = SegmentHeader(self._next_number, self._entropy.take(SECRET_SIZE))
+        self._next_number += 1
+        return header
+
     def lost(self) -> dict[int, int]:
         """Return by its number the bytes left of the segment that is written to, if a restart would miss some.
 
@@ -297,8 +303,7 @@ class SegmentLog:
             segment.forgotten = stop
 
     def _create(self) -> OpenSegment:
-        header = SegmentHeader(self._next_number, self._entropy.take(SECRET_SIZE))
-        self._next_number += 1
+        header = self.next_header()
         name = segment_name(self._folder, header.number)
         file = self._disk.open(name, create=True)
         segment = OpenSegment(header, file, SEGMENT_HEADER_SIZE, SEGMENT_HEADER_SIZE, length=0, fresh=True)

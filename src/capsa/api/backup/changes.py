@@ -13,13 +13,14 @@ from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.results import Copies, remote_copies
-from capsa.api.targets.listing import ask_coverage
+from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.client.changes.additions import FolderState, find_added, read_state
 from capsa.client.copies.counts import each_copies
 from capsa.client.encode.shedder import can_be_shed
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.scanner import CHANGES_MAX, Scan
+from capsa.core.control.commands import Greet, Greeted
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule
@@ -60,6 +61,7 @@ class FolderChanges:
         self.findings = sources.findings
         self._cache = ScanCache(connection, rule)
         self._began = connection.clock.now()
+        self._local_copy = True
         self._cached: CachedScan | None = None
         self._stored_state: FolderState | None = None
 
@@ -102,31 +104,52 @@ class FolderChanges:
         """Return the bytes of the files that are to be compared, if the folder was scanned."""
         if (scan := self.findings.scan) is None or not scan.is_incremental:
             return scan.size if scan else None
-        return sum(one.size or 0 for one in scan.changes if isinstance(one, Job))
+        return sum(one.size or 0 for one in scan.changes or () if isinstance(one, Job))
 
     async def check_unchanged(self, *, local_copy: bool) -> Unchanged:
-        """Sum up the unchanged files. If any lacks copies, or has an unwanted local copy, all files are compared."""
-        connection, rule, scan = self._connection, self._rule, self.findings.scan
-        if scan is None or self._cached is None or not scan.unchanged_files:
+        """Sum up the unchanged files. If any is lost, or keeps an unwanted local copy, all files are compared.
+
+        Missing copies are no reason for that, because the node and the update of the targets make them.
+        """
+        connection, rule, scan, cached = self._connection, self._rule, self.findings.scan, self._cached
+        self._local_copy = local_copy
+        if scan is None or cached is None or not scan.unchanged_files:
             return Unchanged()
         unchanged, status = Unchanged(scan.unchanged_files, scan.unchanged_size), await ask_status(connection.link)
-        is_troubled = status.underreplicated or status.away or status.damaged or status.failure or status.joining
+        is_intact = not (status.damaged or status.failure or status.joining)
+        is_troubled = status.underreplicated or status.away or not is_intact
         facts = connection.facts
         wanted = Redundancy(facts.copies if rule.copies is None else facts.copy_rule.goal(rule.copies)).wanted
-        is_intact = not (status.damaged or status.failure or status.joining)
-        if is_intact and local_copy is not self._cached.has_remote and (await ask_coverage(connection)).replace_members:
-            # No comparison could bring further copies: the update of the targets makes them.
-            unchanged.copies, unchanged.remote = Copies(1, wanted), 0 if local_copy else unchanged.size
+        has_sole_targets = (await ask_coverage(connection)).replace_members
+        if has_sole_targets and not local_copy and await self._may_leave_for_targets(cached):
+            scan.compare_all()
+            return Unchanged()
+        is_alone = (await connection.link.ask(Greet(), Greeted)).members < 2
+        if is_intact and is_alone and (has_sole_targets or not cached.has_remote):
+            unchanged.copies, unchanged.remote_copies = Copies(1, wanted), Copies(0, wanted - 1)
+            unchanged.remote = unchanged.size if cached.has_remote and not local_copy else 0
             return unchanged
-        if local_copy and not (is_troubled or self._cached.has_remote):
+        if local_copy and not (is_troubled or cached.has_remote or cached.has_waiting):
             unchanged.copies, unchanged.remote_copies = Copies(wanted, wanted), Copies(wanted - 1, wanted - 1)
             return unchanged
+        return await self._count_copies(scan, cached)
+
+    async def _may_leave_for_targets(self, cached: CachedScan) -> bool:
+        """Whether unchanged files have local copies that were wanted until now, or that a present target can take."""
+        lines = await ask_targets(self._connection, look=True) if cached.has_waiting else ()
+        return not cached.drops_local_copies or any(line.is_present and not line.failure for line in lines)
+
+    async def _count_copies(self, scan: Scan, cached: CachedScan) -> Unchanged:
+        """Do as `check_unchanged`, by what the node knows of each file."""
+        connection, rule, local_copy = self._connection, self._rule, self._local_copy
+        unchanged = Unchanged(scan.unchanged_files, scan.unchanged_size)
         contents, home = await connection.contents(), connection.home.node
         async for one in each_copies(connection.link, contents, rule.key + SEPARATOR, home=home, prove=False):
             if not scan.is_unchanged(one.version.key):
                 continue
             stays_here = not (local_copy or one.offloaded) and can_be_shed(Stored.kept(one.version, one))
-            if one.under_replicated or not one.counted or stays_here:
+            waits_for_copies = one.under_replicated and cached.drops_local_copies
+            if not (one.counted and one.durable) or (stays_here and not waits_for_copies):
                 scan.compare_all()
                 return Unchanged()
             unchanged.remote += one.version.size if one.offloaded else 0
@@ -153,7 +176,10 @@ class FolderChanges:
             return
         await self._connection.workers.run(Lane.SEAL, self.findings.doubt_missing)
         if len(scan.doubtful) <= CHANGES_MAX:
-            compared = self._cached.compared if self._cached and scan.is_incremental else self._began
+            before, drops = self._cached if scan.is_incremental else None, not self._local_copy
+            compared = before.compared if before else self._began
+            has_waiting = drops and (self.findings.has_waiting or bool(before and before.has_local_copies))
+            state = self._stored_state
             await self._cache.write(
-                CachedScan(compared, scan.rows, scan.doubtful, self._stored_state, snapshot, has_remote)
+                CachedScan(compared, scan.rows, scan.doubtful, state, snapshot, has_remote, drops, has_waiting)
             )

@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, find_place, local, without_links
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
@@ -43,7 +43,7 @@ async def find_clash(connection: HomeConnection, folder: str, key: str) -> Refus
     """
     roster, here, path = await connection.roster(), connection.home.node, absolute(folder)
     own = roster.predecessors(here) | {here}
-    last = last_backup(one for one in await find_snapshots(connection) if one.prefix == key)
+    last = last_backup(one for one in await find_recorded_snapshots(connection) if one.prefix == key)
     other: NodeId | None
     if last and last.run:
         other, before = None if last.maker in own else last.maker, local(last.run.folder)

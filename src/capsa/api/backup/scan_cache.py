@@ -42,6 +42,14 @@ class CachedScan(Struct, frozen=True, array_like=True):
     """The id of a snapshot that shows these versions; empty if there is none."""
     has_remote: bool
     """Whether any of them has no local copy."""
+    drops_local_copies: bool = False
+    """Whether the backup was asked to keep no local copy."""
+    has_waiting: bool = False
+    """Whether any file kept its local copy all the same, because no other place had it yet."""
+
+    @property
+    def has_local_copies(self) -> bool:
+        return self.has_waiting or not self.drops_local_copies
 
 
 class ScanCache:

@@ -13,7 +13,7 @@ from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import local
 from capsa.api.snapshots.file_warnings import read_acknowledged_placeholders
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.api.snapshots.restores import read_unfinished
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.gets.order import selected
@@ -49,7 +49,7 @@ async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule,
     """Return the sources with the keys that unfinished restores are to write into their folder."""
     if not (restores := [one for one in read_unfinished(connection.home.root) if one.affects(rule.key, rule.folder)]):
         return sources
-    keys, snapshots = HashSet(), {one.id: one for one in await find_snapshots(connection)}
+    keys, snapshots = HashSet(), {one.id: one for one in await find_recorded_snapshots(connection)}
     for restore in restores:
         snapshot = None if restore.checkpoint else snapshots.get(restore.snapshot)
         contents = open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()

@@ -13,7 +13,7 @@ from capsa.api.copies.reconciliation import renew_claims, renew_for_targets
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.late import refresh_late_backups
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
@@ -159,7 +159,7 @@ async def is_calm(connection: HomeConnection) -> bool:
         if any(head.device == chain.device and one is Branch.BEYOND for head, one in contents.branches.items()):
             return False
         await look_for_changes(connection, contents)
-        is_pinned = any(Snapshot.of(one).pinned for one in await find_snapshots(connection))
+        is_pinned = any(Snapshot.of(one).pinned for one in await find_recorded_snapshots(connection))
     except CapsaError:
         return False
     watch = read_watch(connection.home.root)

@@ -15,7 +15,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.forget import UNREPLACED, SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
@@ -26,7 +26,7 @@ from capsa.errors import CapsaError
 async def find_late_backup(connection: HomeConnection, key: str) -> Snapshot | None:
     """Return what `BackupSummary.late` describes."""
     with suppress(CapsaError):
-        late = await find_late_backups(connection, await find_snapshots(connection))
+        late = await find_late_backups(connection, await find_recorded_snapshots(connection))
         return next((Snapshot.of(one) for one in late if one.prefix == key), None)
     return None
 

@@ -15,6 +15,7 @@ from capsa.api.home.places import note_place
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, remote_copies
 from capsa.client.scan.jobs import PutOptions
 from capsa.client.scan.walk import PLACEHOLDER
+from capsa.core.control.commands import Route
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
 
@@ -76,6 +77,7 @@ async def _options_for(connection: HomeConnection, order: BackupOrder, changes: 
         reread=order.reread,
         local_copy=order.dry_run or await wants_local_copy(connection, unnoted, rule.local_copy, changes.size),
         movable=rule.movable or not order.policy.is_limited_by_schedule,
+        route=Route.HOME if order.is_interim else Route.HOME_AND_TARGETS,
     )
 
 

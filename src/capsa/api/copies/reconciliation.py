@@ -15,7 +15,7 @@ from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.publications.folders import renew_publications
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
@@ -137,7 +137,7 @@ async def reconcile_if_due(connection: HomeConnection) -> None:
     root, now = connection.home.root, connection.clock.now()
     if not is_reconciliation_due(root, now):
         return
-    is_new_home = last_reconciled(root) is None and len(await find_snapshots(connection)) <= 1
+    is_new_home = last_reconciled(root) is None and len(await find_recorded_snapshots(connection)) <= 1
     if not is_new_home:
         note_reconciled(root, now - WEEK_SECONDS + _AGAIN_SECONDS)  # in case this attempt fails
         await renew_claims(connection)

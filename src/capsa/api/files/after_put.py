@@ -20,7 +20,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, removal_result
 from capsa.api.snapshots.borrowed import require_separate_copy
 from capsa.api.snapshots.create import make_snapshot
-from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
 from capsa.client.commit.removal import Removed
 from capsa.client.files.disk_paths import status_of
 from capsa.client.needs.releases import ReleaseGate
@@ -57,7 +57,7 @@ async def finish_put(
     failure: CapsaError | None = None
 
     async def make() -> None:
-        known = {one.prefix for one in await find_snapshots(connection)}
+        known = {one.prefix for one in await find_recorded_snapshots(connection)}
         for key in sources.keys:
             with suppress(NotFoundError):  # nothing was ever stored there, as of a folder that is mistyped
                 made.append(await make_snapshot(connection, key, maybe_empty=key in known))

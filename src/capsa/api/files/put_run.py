@@ -23,6 +23,7 @@ from capsa.client.changes.detector import LinkClashError, What
 from capsa.client.claim.journal import Journal, Origin
 from capsa.client.commit.changes import ClashError
 from capsa.client.commit.removal import Removed, Remover
+from capsa.client.encode.shedder import can_be_shed
 from capsa.client.puts.file_writer import Files
 from capsa.client.scan.jobs import Job, Progress, PutOptions, Stored
 from capsa.client.scan.sources import FileLockedError, Source
@@ -139,7 +140,7 @@ class PutRun:
     def _changes(self) -> Iterable[Found]:
         """Return the changes that a scan has found; without one, all that a walk finds."""
         scan = self._sources.findings and self._sources.findings.scan
-        return scan.changes if scan and scan.is_incremental else self._sources.find()
+        return scan.changes if scan and scan.changes is not None else self._sources.find()
 
     async def _put_found(self, files: Files, walked: Iterable[Found], progress: Progress) -> AsyncIterator[PutResult]:
         way, self._again = self._way(files), []
@@ -168,13 +169,16 @@ class PutRun:
         """Store files, and have the home remember where they were found."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
-            self._note(stored.key, stored.error, stored.version)
-            if self._sources.findings is not None and (stored.growing or stored.durable < stored.wanted):
-                self._sources.findings.doubt(stored.key)
+            self._note(stored.key, stored.error, stored.first_claim)
+            if (findings := self._sources.findings) is not None:
+                if stored.growing or stored.is_left_short:
+                    findings.doubt(stored.key)
+                if stored.size and stored.local and not self._options.local_copy:
+                    findings.has_waiting |= can_be_shed(stored, to_targets=True)
             yield stored
         await self._origins.flush(files.journal)
 
-    def _note(self, key: str, error: CapsaError | None, version: str = "") -> None:
+    def _note(self, key: str, error: CapsaError | None, version: bytes = b"") -> None:
         if self._sources.findings is not None:
             self._sources.findings.note(key, error, is_folder=key in self._folders, version=version)
 
@@ -378,7 +382,7 @@ class _OriginNotes:
     async def note(self, stored: Stored, journal: Journal) -> None:
         """Note what became of a file."""
         job = self._under_way.pop(stored.key, None)
-        if job is None:
+        if job is None or stored.is_origin_noted:
             return
         if stored.error is not None:
             if job.fingerprint is not None and len(self._unstored) < UNSTORED_MAX:

@@ -16,7 +16,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, portable
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.late import find_continued
-from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_recorded_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.listings.patch import current_of
@@ -91,7 +91,7 @@ class RunSnapshot:
         """
         key, here = sources.key_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
-        series = [one for one in await find_snapshots(connection) if one.prefix == key and one.maker in own]
+        series = [one for one in await find_recorded_snapshots(connection) if one.prefix == key and one.maker in own]
         earlier = newest_first(one for one in series if (one.run or not one.name) and not one.imported)
         run = cls(connection, sources, path, next((one for one in earlier if interim or not one.interim), None))
         run.interims = [one for one in earlier if one.interim and one.maker == here]

@@ -18,7 +18,7 @@ from capsa.api.home.settings import settings_or_defaults
 from capsa.api.restore.places import folder_of
 from capsa.api.restore.run import restore_folder
 from capsa.api.results import FailedFile
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import SEPARATOR, folders_of, lies_in
@@ -36,7 +36,7 @@ class BackupFolders(Struct, frozen=True):
     @classmethod
     async def find(cls, connection: HomeConnection) -> BackupFolders:
         """Return them. A snapshot's path counts only if this computer has noted it: a thief may have made that."""
-        root, snapshots = connection.home.root, await find_snapshots(connection)
+        root, snapshots = connection.home.root, await find_recorded_snapshots(connection)
         made = {(folder, one.prefix) for one in snapshots if one.run and one.run.owns and (folder := folder_of(one))}
         paths = {key: folder for folder, key in sorted(made) if find_place(root, folder) == (folder, key)}
         rules = settings_or_defaults(root).keep or ()

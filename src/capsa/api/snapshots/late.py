@@ -19,7 +19,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -108,7 +108,7 @@ async def refresh_late_backups(connection: HomeConnection) -> None:
     """Note the late backups while the keys are unlocked, if the catalog can be read."""
     with suppress(CapsaError):
         if (await connection.roster()).predecessors(connection.home.node):
-            await find_late_backups(connection, await find_snapshots(connection))
+            await find_late_backups(connection, await find_recorded_snapshots(connection))
 
 
 async def find_all_late_backups(
@@ -142,7 +142,7 @@ async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapsh
     root, here, key = connection.home.root, connection.home.node, snapshot.prefix
     if snapshot.run is None or snapshot.imported or snapshot.maker == here:
         return
-    snapshots, roster = await find_snapshots(connection), await connection.roster()
+    snapshots, roster = await find_recorded_snapshots(connection), await connection.roster()
     known = [one for one in snapshots if one.prefix == key and one.run and not one.imported]
     folders, series = _read(root), _Series(here, known)
     note = folders.get(name := _name_of(key))

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.targets.listing import ask_targets
-from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.copies.replication import ask_replication, ask_summary, glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import Grading, grade_snapshots
 from capsa.core.copies.grades import TargetCoverage
@@ -90,9 +90,13 @@ class Snapshot(Struct, frozen=True):
 
 
 async def find_snapshots(connection: HomeConnection) -> list[StoredSnapshot]:
-    """Return all snapshots whose files this home can read, the oldest first."""
-    readable = [one for one in await _read_all(connection) if not isinstance(one, UnreadableSnapshot)]
-    return await recount(connection.link, readable, connection.home.node)
+    """Return all snapshots whose files this home can read, the oldest first, with the copies that they lack now."""
+    return await recount(connection.link, await find_recorded_snapshots(connection), connection.home.node)
+
+
+async def find_recorded_snapshots(connection: HomeConnection) -> list[StoredSnapshot]:
+    """Return all readable snapshots without reading their listings: `lacking` is as recorded, and may be outdated."""
+    return [one for one in await _read_all(connection) if not isinstance(one, UnreadableSnapshot)]
 
 
 async def find_unreadable(connection: HomeConnection) -> list[StoredSnapshot]:
@@ -198,5 +202,8 @@ async def is_on_enough_targets(connection: HomeConnection, made: Snapshot | None
     if coverage.has_enough or not coverage.has_catalog or made is None:
         return coverage.has_enough
     stored = [one for one in await _read_all(connection) if one.id == made.id]
+    records = await ask_replication(connection.link, [one.entry.claim for one in stored])
+    if any(one.has_enough_targets is False for one in records.values()):  # then its files need not be looked at
+        return False
     grading = await grade_snapshots(connection.link, await connection.contents(), stored, with_targets=True)
     return grading.copies().get(made.id) == COMPLETE

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capsa.client.catalog.versions import version_id
 from capsa.client.changes.additions import FolderState, is_later
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.scan.jobs import Job
@@ -32,6 +31,8 @@ class Findings:
         """Those that keep their last versions although they were not found, as when their disk is away."""
         self.changing: set[str] = set()
         """Files that changed while they were read, and are stored as they were read."""
+        self.has_waiting = False
+        """Whether any file has a local copy that the put was asked to drop."""
         self.folders = ListedFolders()
         self._met = HashSet()
         self.skipped: dict[str, str] = {}
@@ -50,7 +51,7 @@ class Findings:
         """Return the only keys that may differ from that `snapshot`; None if any may."""
         return self.scan.changed_keys if self.scan and self.scan.is_incremental else None
 
-    def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: str = "") -> None:
+    def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: bytes = b"") -> None:
         """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found.
 
         `version` is the id of the version that has what was read.
@@ -92,7 +93,7 @@ class Findings:
         """Whether this version has what the put found on the disk."""
         if self._is_unchanged(version.key):
             return not is_later(version.dot, self.catalog)
-        return version_id(version) in self._versions
+        return version.id in self._versions
 
     def shows(self, version: VersionEntry) -> bool:
         """Whether the snapshot has a current version: it was found, or it is the last of one that was not read."""

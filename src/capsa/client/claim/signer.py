@@ -23,6 +23,7 @@ from capsa.core.control.commands import (
     Keep,
     Kept,
     PutsStale,
+    Route,
     Stage,
     Staged,
     StalePuts,
@@ -187,7 +188,14 @@ class PartBuilder:
 
 
 async def keep_small(
-    link: HomeLink, claim: ClaimId, copies: int, blocks: Iterable[Block], *, spread: bool = True, record: bool = False
+    link: HomeLink,
+    claim: ClaimId,
+    copies: int,
+    blocks: Iterable[Block],
+    *,
+    spread: bool = True,
+    record: bool = False,
+    route: Route = Route.HOME,
 ) -> set[BlockId]:
     """Send blocks of many claims together, pending under one of them; return those that the home did not have.
 
@@ -196,7 +204,7 @@ async def keep_small(
     new: set[BlockId] = set()
     for batch in in_messages(blocks, LIST_MAX):
         ids, sizes, payload = pack(batch)
-        kept = await link.ask(Keep(claim, copies, ids, sizes, spread, record), Kept, payload)
+        kept = await link.ask(Keep(claim, copies, ids, sizes, spread, record, route), Kept, payload)
         new.update(ids[index] for index in kept.new)
     return new
 

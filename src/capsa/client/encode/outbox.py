@@ -13,7 +13,7 @@ from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.claims import PART_BLOCKS_MAX
 from capsa.core.control.claims import TakeBack, TakenBack
-from capsa.core.control.commands import Offer, Wanted
+from capsa.core.control.commands import Offer, Route, Wanted
 from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
@@ -28,12 +28,15 @@ _TAKEN_TOGETHER: Final = 4
 class Outbox:
     """The packs of one batch of files on their way. Sends are `tasks`: once these have ended, the home has all."""
 
-    def __init__(self, link: HomeLink, index: PieceIndex, tasks: asyncio.TaskGroup, *, spread: bool) -> None:
+    def __init__(
+        self, link: HomeLink, index: PieceIndex, tasks: asyncio.TaskGroup, *, spread: bool, route: Route = Route.HOME
+    ) -> None:
         """Without `spread`, only the home gets packs for now."""
         self._link = link
         self._index = index
         self._tasks = tasks
         self._spread = spread
+        self._route = route
         self._slots = asyncio.Semaphore(_HANDED_AT_ONCE)
         self._sends: set[asyncio.Task[None]] = set()
         self._usable: dict[BlockId, bool] = {}
@@ -60,7 +63,8 @@ class Outbox:
     async def _send(self, pack: Pack, data: bytearray) -> None:
         try:
             (claim, copies), rows = self._first.pop(pack), self._rows.pop(pack, [])
-            await keep_small(self._link, claim, copies, [Block(pack.id, memoryview(data))], spread=self._spread)
+            block = Block(pack.id, memoryview(data))
+            await keep_small(self._link, claim, copies, [block], spread=self._spread, route=self._route)
             await self._index.note(rows)  # now, so that an interrupted put goes on from here
             for name, piece in rows:
                 if self.fresh.get(name) is piece:
@@ -76,7 +80,7 @@ class Outbox:
         """Have the home keep packs that a claim is about to use again, if need be after fetching them."""
         unknown = {pack: claim for pack, claim in packs if pack not in self._usable}
         for some in batched(unknown, LIST_MAX):
-            wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some)), Wanted)
+            wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some), route=self._route), Wanted)
             self._usable |= dict.fromkeys(some, True)
             for taken in batched([some[index] for index in wanted.indexes], _TAKEN_TOGETHER):
                 self._usable |= dict.fromkeys(taken, False)

@@ -1,12 +1,13 @@
 """Store a batch of files in packs: read them, look up what is stored already, and pack and send the rest.
 
-Files are read and hashed on one lane, compressed and encrypted on the other, which alone touches the packers.
+One job reads and hashes a few hundred small files. Meanwhile, the chunks of the files before them are compressed on all
+cores, and then one job encrypts these into packs.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from typing import Final, ParamSpec, TypeAlias, TypeVar
 
@@ -15,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.commit.recorder import Recorder
+from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.outbox import Outbox, PackClaim
 from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
 from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
@@ -67,6 +69,7 @@ class _Packed(Struct, frozen=True):
     describe: Callable[[Cap], SealedFile]
 
 
+_Read: TypeAlias = _Small | Opened | CapsaError
 _Twin: TypeAlias = tuple[Piece, PackedRoot]
 _Chunk: TypeAlias = tuple[memoryview, bytes, bytes]
 """Plain bytes, their digest, and their name in the index."""
@@ -92,6 +95,7 @@ class PackWriter:
         self.entropy = entropy
         self.shape = shape
         self.index = PieceIndex(recorder.link, recorder.owner, entropy, shape)
+        self.compressor = ParallelCompressor(workers)
         self._has_learnt = False
 
     async def send(self, tasks: Sequence[Task], options: PutOptions, progress: Progress) -> list[Draft | Stored]:
@@ -100,7 +104,8 @@ class PackWriter:
             await self.index.learn(await self.recorder.contents())
             self._has_learnt = True
         async with flat_task_group() as group:
-            batch = _Batch(self, Outbox(self.recorder.link, self.index, group, spread=options.wait), options, progress)
+            outbox = Outbox(self.recorder.link, self.index, group, spread=options.wait, route=options.route)
+            batch = _Batch(self, outbox, options, progress)
             await batch.pack(tasks, group)
         outcomes = await batch.finish()
         if len(tasks) == 1 and isinstance(outcomes[0], Stored) and not tasks[0].opening.job.repeatable:
@@ -125,7 +130,7 @@ class _Batch:
         self._packed: list[_Packed] = []
         self._others: list[Draft | Stored] = []
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
-        """Those of small files, by packer and name."""
+        """Those of small files, by packer and digest."""
         self._sampler = Compressor()
         self._sources: set[Source] = set()
         """Those that are open, unless a task of their own streams them."""
@@ -133,22 +138,40 @@ class _Batch:
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
-        for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
-            found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks[batch], self._read_small)
-            self._sources = {one.source for one in found if isinstance(one, Opened)}
-            try:
-                await self._pack_small([one for one in found if isinstance(one, _Small)])
-                for task, one in zip(tasks[batch], found, strict=True):
-                    if isinstance(one, CapsaError):
-                        self._others.append(Stored(task.key, error=one))
-                    elif isinstance(one, Opened):
-                        await self._pack_opened(task, one, group)
-            finally:
-                for source in self._sources:
-                    source.close()
+        portions = [tasks[batch] for batch in in_batches([task.size for task in tasks], self._shape.inline_max)]
+        try:
+            reading = group.create_task(self._read_all(portions[0]))
+            for portion, following in zip(portions, [*portions[1:], ()], strict=True):
+                found = await reading
+                if following:
+                    reading = group.create_task(self._read_all(following))
+                await self._pack_all(portion, found, group)
+        finally:
+            self._close(self._sources)
         for packer in self._packers.values():
             await self._workers.run(Lane.CIPHER, packer.finish)
             await self._outbox.send(packer)
+
+    async def _read_all(self, tasks: Sequence[Task]) -> list[_Read]:
+        """Read the small ones of some files, and open the others."""
+        found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks, self._read_small)
+        self._sources.update(one.source for one in found if isinstance(one, Opened))
+        return found
+
+    async def _pack_all(self, tasks: Sequence[Task], found: Sequence[_Read], group: asyncio.TaskGroup) -> None:
+        await self._pack_small([one for one in found if isinstance(one, _Small)])
+        files = list(zip(tasks, found, strict=True))
+        self._others += [Stored(task.key, error=one) for task, one in files if isinstance(one, CapsaError)]
+        large = [(task, one, self._kin_names(task, one.source)) for task, one in files if isinstance(one, Opened)]
+        known = await self._index.find(name for _, _, names in large for name in names)
+        for task, opened, names in large:
+            await self._pack_opened(task, opened, [known[name] for name in names if name in known], group)
+            self._close([opened.source])
+
+    def _close(self, sources: Iterable[Source]) -> None:
+        for source in self._sources.intersection(sources):
+            self._sources.remove(source)
+            source.close()
 
     async def finish(self) -> list[Draft | Stored]:
         """Return the outcomes, once the home has all packs."""
@@ -193,7 +216,13 @@ class _Batch:
         files = await self._without_plain_twins(files, known)
         twins = await self._find_twins(files, known)
         work = [(one, self._packer(one.task, one.content.kind), self._claim(one.task)) for one in files]
-        added = await self._workers.run(Lane.CIPHER, self._add_small, work, twins)
+        chunks = {
+            one.content.digest: one.content.inline
+            for one, packer, _ in work
+            if self._needs_chunk(one, twins) and (packer, one.content.digest) not in self._chunks
+        }
+        contents = await self._writer.compressor.compress(chunks)
+        added = await self._workers.run(Lane.CIPHER, self._add_small, work, twins, contents)
         for (one, _, claim), (root, new) in zip(work, added, strict=True):
             for piece in new:
                 claim.add_new(piece, one.name if piece is root else b"")
@@ -232,34 +261,42 @@ class _Batch:
             name: twin for name, twin in twins.items() if all(self._outbox.is_usable(r.id) for r in twin[1].entries)
         }
 
+    def _needs_chunk(self, file: _Small, twins: dict[bytes, _Twin]) -> bool:
+        """Whether a file's content is too long for its root page, and no stored file has it as a chunk."""
+        is_stored = file.name in twins and bool(twins[file.name][1].entries)
+        return not is_stored and file.content.size > min(_INLINE_SIZE_MAX, self._shape.inline_max // 2)
+
     def _add_small(
-        self, work: Sequence[tuple[_Small, Packer, PackClaim]], twins: dict[bytes, _Twin]
+        self, work: Sequence[tuple[_Small, Packer, PackClaim]], twins: dict[bytes, _Twin], contents: dict[bytes, bytes]
     ) -> list[tuple[Piece, list[Piece]]]:
-        """Add files to their packers and claims; return the root of each, and its pieces that are new."""
+        """Add files to their packers and claims; return the root of each, and its pieces that are new.
+
+        `contents` has their compressed chunks, by digest.
+        """
         added = []
         for one, packer, claim in work:
             content, new = one.content, list[Piece]()
             root, twin = twins.get(one.name) or (None, None)
             chunks = [Piece.of(ref) for ref in twin.entries] if twin else []
             if root is None or twin is None or Metadata.of(twin) != one.metadata.as_stored():
-                if not chunks and content.size > min(_INLINE_SIZE_MAX, self._shape.inline_max // 2):
-                    chunks = [self._chunk_of(one, packer, new)]
+                if self._needs_chunk(one, twins):
+                    chunks = [self._chunk_of(content, packer, contents, new)]
                 content = Content(Kind.FILE, content.size, content.digest, entries=chunks) if chunks else content
                 new.append(root := packer.add_root(one.metadata, content))
             claim.add([root, *chunks])
             added.append((root, new))
         return added
 
-    def _chunk_of(self, file: _Small, packer: Packer, new: list[Piece]) -> Piece:
+    def _chunk_of(self, file: Content, packer: Packer, contents: dict[bytes, bytes], new: list[Piece]) -> Piece:
         """Return the one chunk of a small file: that of an equal file in the same packer, or a `new` one."""
-        if (chunk := self._chunks.get((packer, file.name))) is None:
-            new.append(chunk := packer.add_chunk(file.content.inline, file.content.digest))
-            self._chunks[packer, file.name] = chunk
+        if (chunk := self._chunks.get((packer, file.digest))) is None:
+            new.append(chunk := packer.add_content(contents[file.digest], file.size, file.digest))
+            self._chunks[packer, file.digest] = chunk
         return chunk
 
     # --- large files, and streams
 
-    async def _pack_opened(self, task: Task, opened: Opened, group: asyncio.TaskGroup) -> None:
+    async def _pack_opened(self, task: Task, opened: Opened, kin: Sequence[Piece], group: asyncio.TaskGroup) -> None:
         source, options = opened.source, opened.seal_options
         try:
             head = await self._reading(_read, source, self._shape.chunk_size)
@@ -269,9 +306,9 @@ class _Batch:
             if is_small and not source.growing and (self._options.movable or len(head) > self._shape.pack_size_min):
                 await self._pack_small([self._small(task, source, options, bytes(head))])
             elif (
-                (has_twin := not is_small and await self._learn_kin(task, source))
+                (has_twin := not is_small and await self._learn_kin(task, kin))
                 or is_small
-                or (not await self._workers.run(Lane.SEAL, self._is_worth_cutting, source, metadata.media_type, head))
+                or not self._is_worth_cutting(source, metadata.media_type, head)
             ):
                 await self._streams.acquire()
                 self._sources.remove(source)
@@ -293,16 +330,16 @@ class _Batch:
             return True
         return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
 
-    async def _learn_kin(self, task: Task, source: Source) -> bool:
+    def _kin_names(self, task: Task, source: Source) -> list[bytes]:
+        return [] if source.size is None else self._index.kin_names(task.key, source.size, source.mtime_ns or 0)
+
+    async def _learn_kin(self, task: Task, kin: Sequence[Piece]) -> bool:
         """Have the index know the chunks of related files; return whether an equal one seems to be stored unpacked."""
         before = task.policy.follows
         caps = [before.cap] if before is not None and before.packing else []
-        if source.size is not None:
-            names = self._index.kin_names(task.key, source.size, source.mtime_ns or 0)
-            known = await self._index.find(names)
-            if not caps and any(not piece.stored for piece in known.values()):
-                return True
-            caps += [piece.cap for piece in known.values() if piece.stored]
+        if not caps and any(not piece.stored for piece in kin):
+            return True
+        caps += [piece.cap for piece in kin if piece.stored]
         for cap in dict.fromkeys(caps):
             await self._index.learn_chunks(cap)
         return False
@@ -326,7 +363,7 @@ class _Batch:
         second = SecondReading(source, tree.size, digest) if source.growing else None
         while second is not None and await self._reading(second.step):
             pass
-        root = await self._workers.run(Lane.CIPHER, tree.finish, metadata, digest)
+        root = tree.finish(metadata, digest)
         await claim.add_tree(tree, packer)
         self._packed.append(
             _Packed(task, claim, root, opened.seal_options.describer(source, metadata, tree.size, digest))
@@ -339,8 +376,9 @@ class _Batch:
         found = await self._index.find(name for _, _, name in chunks if name not in fresh)
         await self._outbox.secure((piece.pack.id, claim.open.id) for piece in found.values())
         known = fresh | {name: piece for name, piece in found.items() if self._outbox.is_usable(piece.pack.id)}
-
-        is_large = tree.size + sum(len(plain) for plain, _, _ in chunks) > self._shape.pack_size
+        contents = await self._writer.compressor.compress(
+            {name: plain for plain, _, name in chunks if name not in known}
+        )
 
         def add() -> dict[bytes, Piece]:
             new: dict[bytes, Piece] = {}
@@ -348,7 +386,7 @@ class _Batch:
                 if name in known:
                     tree.add(replace(known[name], length=len(plain), digest=digest))
                 else:
-                    known[name] = new[name] = packer.add_chunk(plain, digest, quickly=is_large)
+                    known[name] = new[name] = packer.add_content(contents[name], len(plain), digest)
                     tree.add(new[name])
             return new
 

@@ -236,6 +236,7 @@ class Sender:
                 ask_first=task.opening.job.repeatable,
                 part_blocks=sys.maxsize if options.upload else PART_BLOCKS_MAX,
                 per_message=self._per_message,
+                route=options.route,
             ) as upload:
                 shed = None if options.local_copy else partial(self._shedder.make_room, upload, task.opening.claim)
                 await self._send_chunks(sealer, upload, progress, shed, stream=not task.opening.job.repeatable)

@@ -14,6 +14,7 @@ from capsa.client.encode.roots import RootReader
 from capsa.client.needs.offload import FileOffloader, advice_for, ask_room
 from capsa.client.scan.jobs import Batches, Job, Progress, PutOptions, Stored, ignore_progress
 from capsa.core.batches import batched
+from capsa.core.control.commands import Route
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import TINY_SIZE_MAX, Offload, OffloadReply, OffloadStep, window_size
 from capsa.core.ids import ClaimId
@@ -55,6 +56,8 @@ class Shedder:
             return
         self._window, options = window_size(room.room), replace(options, wait=True)
         batches, self._to_targets = Batches(jobs, self._window), room.to_targets
+        if room.to_targets and not options.needs_holder:
+            options = replace(options, route=Route.TARGETS)
         try:
             await self._shed((), 1)  # no claims: only compacts
             while batch := await batches.next():

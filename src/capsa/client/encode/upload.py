@@ -20,6 +20,7 @@ from capsa.core.control.commands import (
     Keep,
     Kept,
     Offer,
+    Route,
     Wanted,
 )
 from capsa.core.files.tree import SealedPage
@@ -80,6 +81,7 @@ class Upload:
         ask_first: bool = False,
         part_blocks: int = PART_BLOCKS_MAX,
         per_message: int = 1,
+        route: Route = Route.HOME,
     ) -> None:
         self._link = link
         self._signer = signer
@@ -87,6 +89,7 @@ class Upload:
         self._part_blocks = part_blocks
         self._wait = wait
         self._spread = wait and spread
+        self._route = route
         self._group = flat_task_group()
         self._under_way: list[asyncio.Task[None]] = []
         self._ask_first = ask_first
@@ -158,13 +161,14 @@ class Upload:
     async def _send(self, blocks: Sequence[Block]) -> None:
         blocks = list({block.id: block for block in blocks}.values())  # runs of zeros, say
         if self._ask_first and self._seems_stored:
-            wanted = await self._link.ask(Offer(self._claim.id, tuple(block.id for block in blocks)), Wanted)
+            offer = Offer(self._claim.id, tuple(block.id for block in blocks), route=self._route)
+            wanted = await self._link.ask(offer, Wanted)
             blocks = [blocks[index] for index in wanted.indexes]
             self._learn(blocks, wanted.batch)
         for batch in in_messages(blocks, self.per_message):
             ids, sizes, payload = pack(batch)
             kept = await self._link.ask(
-                Keep(self._claim.id, self._claim.copies, ids, sizes, self._spread), Kept, payload
+                Keep(self._claim.id, self._claim.copies, ids, sizes, self._spread, route=self._route), Kept, payload
             )
             self.new_bytes += sum(sizes[index] for index in kept.new)
             self._learn(kept.new, kept.batch)

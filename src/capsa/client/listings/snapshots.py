@@ -22,6 +22,7 @@ from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.control.commands import Greet, Greeted
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import parse_root
@@ -293,6 +294,10 @@ async def recount(link: HomeLink, snapshots: Sequence[StoredSnapshot], home: Nod
     """
     whole = (one for one in snapshots if one.record.state is SnapshotState.WHOLE)
     due = [one for one in whole if one.record.lacking and one.device == home]
+    if due and (facts := await link.ask(Greet(), Greeted)).members < 2 and not facts.lowered:
+        # Without other nodes, a snapshot that lacked all its copies still lacks them. `lacking` also counts
+        # folders, so it exceeds the number of files then.
+        due = [one for one in due if one.record.lacking <= one.record.files]
     pages, by_users = await ListingPages.read(link, [one.record.listing for one in due]), Counter[int]()
     async for batch in abatched(pages.versions(), BATCH_MAX):
         found = await ask_copies(link, [version for version, _ in batch], home=home, prove=False)

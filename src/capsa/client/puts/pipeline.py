@@ -37,6 +37,7 @@ from capsa.client.scan.jobs import (
     ignore_progress,
 )
 from capsa.core.catalog.notes import describe
+from capsa.core.control.commands import Route
 from capsa.core.files.pages import MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import ChangedError, NoSpaceError
 from capsa.runtime import flat_task_group, loop_time
@@ -224,13 +225,17 @@ class PutPipeline:
     async def _encode(self, jobs: Sequence[Planned], *, is_repeat: bool = False) -> _Sent:
         """Encrypt and send files; once more if the home lost their blocks before they were claimed."""
         pack = self._stages.packs.send if await self._packs_them([job for job, _ in jobs]) else None
-        send = partial(self._stages.sender.send, jobs, self._options, pack=pack)
+        send, options = partial(self._stages.sender.send, jobs, pack=pack), self._options
+        # Blocks that bypass the home are lost if a disk is pulled, which only a second reading can make up for.
+        safe = replace(options, route=Route.HOME) if options.route is Route.TARGETS else options
+        if is_repeat or not _are_repeatable(jobs):
+            options = safe
         try:
-            return await send(ignore_progress if is_repeat else self._progress)
+            return await send(options, ignore_progress if is_repeat else self._progress)
         except ChangedError:
             if not _are_repeatable(jobs):
                 raise
-            return await send(ignore_progress)
+            return await send(safe, ignore_progress)
 
     async def _packs_them(self, jobs: Sequence[Job]) -> bool:
         """Whether files are packed. The caps of a put go to anybody, and what is less than a pack is not worth one."""
@@ -271,7 +276,7 @@ class PutPipeline:
             return failed + [Stored(one.key, error=NoHolderError(one.key)) for one in drafts]
         try:
             await self._claim(drafts)
-            await self._note_first_origins(jobs, drafts)
+            noted = await self._note_first_origins(jobs, drafts)
             added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
             seen = [SeenFile(one.key, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
             await self._catalog.journal.remember(seen)
@@ -279,10 +284,10 @@ class PutPipeline:
             await self._give_up(sent)
             raise
         await self._give_up([draft for draft, (stored, _) in added if isinstance(stored.error, NoHolderError)])
-        return failed + [_outcome(draft, stored) for draft, (stored, _) in added]
+        return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
 
-    async def _note_first_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> None:
-        """Note where new files were found, before the catalog lists them.
+    async def _note_first_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
+        """Note where new files were found, before the catalog lists them; return their keys.
 
         A backup removes only files whose origin is known. If this process died after the commit, a file that is deleted
         before the next backup would otherwise stay for ever.
@@ -291,6 +296,8 @@ class PutPipeline:
         origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
         with suppress(NoSpaceError):  # the commit may still fit
             await self._catalog.journal.note_origins(origins)
+            return {one.key for one in origins}
+        return set()
 
     def _change_of(self, draft: Draft) -> Change:
         is_beside = draft.policy.beside == draft.entry.digest
@@ -301,7 +308,7 @@ class PutPipeline:
         await self._recorder.signer.give_up([draft.claim.id for draft in sent if isinstance(draft, Draft)])
 
 
-def _outcome(draft: Draft, stored: Stored) -> Stored:
+def _outcome(draft: Draft, stored: Stored, noted_origins: set[str]) -> Stored:
     """Add to the outcome of a file what only its reading has shown."""
     if stored.error is not None:
         return stored
@@ -309,6 +316,7 @@ def _outcome(draft: Draft, stored: Stored) -> Stored:
     return replace(
         stored,
         redated=is_new and draft.entry.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
+        is_origin_noted=stored.first_claim == draft.entry.id and stored.key in noted_origins,
         growing=is_new and draft.growing,
         metadata_changed=draft.policy.new_metadata and before is not None and before.digest == draft.entry.digest,
     )

@@ -10,15 +10,16 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.catalog.versions import version_id
 from capsa.client.copies.counts import VersionCopies
 from capsa.client.scan.sources import Fingerprint, Source
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.commands import Route
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.caps import Cap
 from capsa.core.files.filenames import unspell
 from capsa.core.files.names import check_new_key, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX, check_name, name_on_page
+from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, UsageError
@@ -84,6 +85,7 @@ class PutOptions(Struct, frozen=True):
     movable: bool = False
     needs_holder: bool = False
     upload: bool = False
+    route: Route = Route.HOME
 
 
 class StoragePolicy(Struct, frozen=True):
@@ -111,7 +113,7 @@ class Stored(Struct, frozen=True):
     `retain_until` (Unix seconds) it cannot be removed. `redated`: its time was out of range, and the nearest one is
     stored. `growing`: it is stored up to the size that it had when it was opened. `metadata_changed`: its time or
     permission bits differ from those stored before with the same bytes; if it is `unchanged`, the old ones are still
-    stored. `version` is the permanent id of the version. Unless it is `local`, only other nodes have its content.
+    stored. Unless it is `local`, only other nodes have its content.
     """
 
     key: str
@@ -129,8 +131,23 @@ class Stored(Struct, frozen=True):
     redated: bool = False
     growing: bool = False
     metadata_changed: bool = False
-    version: str = ""
+    first_claim: bytes = b""
+    """The permanent id of the version (`VersionEntry.id`)."""
     local: bool = True
+    is_counted: bool = True
+    """Whether the home's node counts the copies of the version, and makes those that are missing."""
+    is_origin_noted: bool = False
+    """Whether the home's journal knows where the file of this version was found."""
+
+    @property
+    def version(self) -> str:
+        """Return the permanent id of the version as users see it; empty if the file failed."""
+        return format_id(self.first_claim)
+
+    @property
+    def is_left_short(self) -> bool:
+        """Whether copies are missing that the home's node will not make by itself."""
+        return self.durable < self.wanted and not (self.is_counted and self.durable)
 
     @classmethod
     def of(cls, version: VersionEntry, durable: int, known_by: int | None = None, *, new_bytes: int = 0) -> Stored:
@@ -145,7 +162,7 @@ class Stored(Struct, frozen=True):
             durable=min(durable, wanted if known_by is None else known_by),
             wanted=wanted,
             retain_until=version.retain_until,
-            version=version_id(version),
+            first_claim=version.id,
         )
 
     def with_goal(self, goal: Callable[[int], int]) -> Stored:
@@ -156,7 +173,9 @@ class Stored(Struct, frozen=True):
     @classmethod
     def kept(cls, version: VersionEntry, copies: VersionCopies) -> Stored:
         """Return the outcome for a key that has the same bytes already."""
-        stored = replace(cls.of(version, 0), durable=copies.durable, local=not copies.offloaded)
+        stored = replace(
+            cls.of(version, 0), durable=copies.durable, local=not copies.offloaded, is_counted=copies.counted
+        )
         return replace(stored, unchanged=True, wanted=copies.needed, offline=copies.offline, away=copies.away)
 
 

@@ -49,9 +49,12 @@ class Scan:
         self._stamps_in = lru_cache(64)(lambda folder: _decode(self.rows.get(folder)))
         self.rows: Rows = {}
         self.is_incremental = cached is not None
-        """Whether the `changes` are complete. If not, the backup must walk the folder and compare every file."""
-        self.changes: list[Found] = []
-        """The new, changed and doubtful files and folders, and all that is skipped or cannot be read."""
+        """Whether all that is not among the `changed_keys` is as the last backup left it."""
+        self.changes: list[Found] | None = []
+        """The new, changed and doubtful files and folders, and all that is skipped or cannot be read.
+
+        None if they are too many, or if all files are doubted after all. The backup then walks the folder again.
+        """
         self.changed_keys = set(doubtful)
         """The keys of the files and folders among the `changes`, and of those that are gone."""
         self.doubtful = set[str]()
@@ -65,7 +68,7 @@ class Scan:
     def run(self, walk: Callable[[Select], Iterable[Found]]) -> None:
         """Scan the folder by a walk that yields only what is selected."""
         for found in walk(self._select):
-            if self.is_incremental:
+            if self.changes is not None:
                 self.changes.append(found)
                 self._note_changed(() if isinstance(found, Skipped) else [found.key])
         for folder, row in self._cached.items() if self.is_incremental else ():  # the walk did not enter these
@@ -74,7 +77,7 @@ class Scan:
 
     def compare_all(self) -> None:
         """Take no file for unchanged."""
-        self.is_incremental, self.changes, self.changed_keys = False, [], set()
+        self.is_incremental, self.changes, self.changed_keys = False, None, set()
         self.unchanged_files = self.unchanged_size = 0
 
     def doubt(self, key: str) -> None:
@@ -119,13 +122,13 @@ class Scan:
         for part in selected:
             self._note_time(folder, part, Fingerprint.of(statuses[part]))
         self._count({part: one for part, one in statuses.items() if part != ITSELF or not entries}, selected)
-        return selected if self.is_incremental else ()
+        return () if self.changes is None else selected
 
     def _note_changed(self, keys: Iterable[str]) -> None:
         if self.is_incremental:
             self.changed_keys.update(keys)
-            if max(len(self.changed_keys), len(self.changes)) > CHANGES_MAX:
-                self.compare_all()
+        if max(len(self.changed_keys), len(self.changes or ())) > CHANGES_MAX:
+            self.compare_all()
 
     def _note_time(self, folder: str, part: str, fingerprint: Fingerprint) -> None:
         self.newest_ns = max(self.newest_ns, fingerprint.mtime_ns, fingerprint.ctime_ns)

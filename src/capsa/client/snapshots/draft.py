@@ -76,20 +76,30 @@ class SnapshotDraft(ListingPatch):
         revision: Revision,
         *,
         compact: bool,
+        is_base_claimed: bool = False,
     ) -> None:
-        """Begin with the `known` pages of the snapshot before it, its `base`."""
+        """Begin with the `known` pages of the snapshot before it, its `base`.
+
+        Unless it is known that the base claims all its versions, its leaves are searched for those that it does not.
+        """
         self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
         writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=compact)
         super().__init__(recorder, contents, writer)
         self._claimer = claimer
         self._record = record
         self._revision = revision
-        self._has_unclaimed = base is not None and base.lacking > 0
+        self._has_unclaimed = base is not None and base.lacking > 0 and not is_base_claimed
         self._ends = LeafEnds(compact=compact)
         self._waiting: list[VersionEntry | Child] = []
         """What is written once the requests are claimed."""
         self._requests: list[ClaimRequest] = []
-        self._files, self._size, self._lacking = (base.files, base.size, base.lacking) if base else (0, 0, 0)
+        self._files, self._size, self._lacked = (base.files, base.size, base.lacking) if base else (0, 0, 0)
+        self._lacking = 0
+        """How many of the new claims lack copies."""
+        self._dropped = 0
+        """How many claims of the base are not taken over."""
+        self.is_claimed = True
+        """Whether every version so far could be claimed."""
 
     async def write(self, leaves: Sequence[Place], changed: KeyRanges | None, shown: Shown) -> SnapshotRecord:
         """Patch the leaves of the base with what is `shown` of the contents; return the whole snapshot's record."""
@@ -101,7 +111,9 @@ class SnapshotDraft(ListingPatch):
 
         root = await self.apply(leaves, changed, current)
         whole = replace(self._record, state=SnapshotState.WHOLE, listing=root)
-        return replace(whole, files=self._files, size=self._size, lacking=self._lacking)
+        # Only a recount can tell whether the last claim of the base that lacked copies was dropped.
+        lacking = max(max(0, self._lacked - self._dropped) + self._lacking, min(1, self._lacked))
+        return replace(whole, files=self._files, size=self._size, lacking=lacking)
 
     @property
     def _is_at_cut(self) -> bool:
@@ -119,6 +131,7 @@ class SnapshotDraft(ListingPatch):
         # With the root: after a rewrite of packs, one dot may stand for two places.
         claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
         self._count(before, -1)
+        kept = 0
         async for entries in versions:
             self._count(entries, 1)
             is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
@@ -129,8 +142,11 @@ class SnapshotDraft(ListingPatch):
             for entry in entries:
                 if (claim := claims.get((entry.dot, entry.root))) is None:
                     self._requests.append(ClaimRequest(entry, claim := self._new_claim()))
+                else:
+                    kept += 1
                 self._ends.add(entry.key)
                 await self._wait(entry if entry.claim == claim else replace(entry, claim=claim))
+        self._dropped += len(before) - kept
 
     def _count(self, entries: Sequence[VersionEntry], sign: int) -> None:
         sizes = [entry.size for entry in entries if not entry.is_folder_metadata]
@@ -151,6 +167,7 @@ class SnapshotDraft(ListingPatch):
         if requests:
             claimed = await self._claimer.claim(requests)
             self._lacking += claimed.lacking
+            self.is_claimed &= not claimed.failed
             await self._recorder.release(sorted(failed := claimed.failed))
             is_revised = self._revision.without or self._revision.moved
             if is_revised and claimed.lacking and await self._keep_less(requests, failed):

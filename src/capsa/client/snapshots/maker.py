@@ -228,8 +228,24 @@ class SnapshotService:
         leaves, known = await contents.drive(pages_of(base.listing if base else None))
         forms = await self._recorder.forms()
         compact = forms.for_members if record.name == SHARED else forms.for_owner
-        draft = SnapshotDraft(self._recorder, self._claimer, contents, record, base, known, revision, compact=compact)
-        return await draft.write(leaves, changed, shown)
+        # The note has the folder's last listing that claims all its versions. A record does not tell that.
+        note = f"claimed-{note_name(self._recorder, record.prefix)}"
+        is_claimed = bool(base and base.listing and self._notes.read(note) == base.listing.id)
+        draft = SnapshotDraft(
+            self._recorder,
+            self._claimer,
+            contents,
+            record,
+            base,
+            known,
+            revision,
+            compact=compact,
+            is_base_claimed=is_claimed,
+        )
+        whole = await draft.write(leaves, changed, shown)
+        if whole.lacking and whole.listing and draft.is_claimed:
+            self._notes.write(note, whole.listing.id)
+        return whole
 
     async def _claim_anew(
         self,

@@ -13,7 +13,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.core.ids import Buffer, NodeId
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.store.segments import (
     RECORD_HEADER_SIZE,
     SECRET_SIZE,
@@ -83,6 +83,25 @@ class Record(Struct, frozen=True):
     def summarised(self) -> Record:
         """Return the record as a summary has it."""
         return Record(self.offset, self.header, b"") if self.is_block else self
+
+
+class PendingBlock(Struct, frozen=True):
+    """A block on its way into an object."""
+
+    id: BlockId
+    claim: ClaimId
+    """The claim under which it is pending until a claim part keeps it."""
+    data: bytes
+
+
+def lay_out(blocks: Iterable[PendingBlock], now: int) -> list[Record]:
+    """Return the records of an object that has only these blocks, which arrive at a Unix time."""
+    records, offset = list[Record](), SEGMENT_HEADER_SIZE
+    for block in blocks:
+        header = RecordHeader(RecordKind.BLOCK, len(block.data), block.id, block.claim, now)
+        records.append(Record(offset, header, block.data))
+        offset += record_size(header.length)
+    return records
 
 
 def short_id(node: NodeId) -> str:

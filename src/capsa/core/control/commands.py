@@ -5,6 +5,7 @@ The command holds the owner's keys and seals and signs; the node stores, sends a
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Annotated, Final
 
 from msgspec import Meta
@@ -146,6 +147,16 @@ class PutsOpened(Message, frozen=True, array_like=True):
     secrets: Secrets = ()
 
 
+class Route(IntEnum):
+    """Where the node writes the blocks of a put as they arrive. Without a usable target, that is its own store."""
+
+    HOME = 0
+    HOME_AND_TARGETS = 1
+    """For a put that an update of the targets will follow."""
+    TARGETS = 2
+    """For a put without a local copy. The blocks are durable only after `Commit`, which fails if they were lost."""
+
+
 class Offer(Message, frozen=True, array_like=True):
     """Ask which of these blocks the command must send, to claim them under this id. The reply is `Wanted`."""
 
@@ -154,6 +165,8 @@ class Offer(Message, frozen=True, array_like=True):
     ids: Ids
     may_borrow: bool = False
     """Whether a block in another computer's store on a target is enough, because the command lacks the content."""
+    route: Route = Route.HOME
+    """With `TARGETS`, a block that is on that route already is enough."""
 
 
 class Wanted(Message, frozen=True, array_like=True):
@@ -178,6 +191,7 @@ class Keep(Message, frozen=True, array_like=True):
     sizes: Sizes
     spread: bool = True
     record: bool = False
+    route: Route = Route.HOME
 
 
 class Kept(Message, frozen=True, array_like=True):

@@ -13,7 +13,7 @@ from capsa.core.compression import Compressor
 from capsa.core.encoding import encode
 from capsa.core.encryption import PACK_MARK, TAG_SIZE, padme
 from capsa.core.files.caps import Cap
-from capsa.core.files.packs import COMPRESSED, HEADER_SIZE, NONCE_SIZE, PLAIN, key_of, seal_piece
+from capsa.core.files.packs import HEADER_SIZE, NONCE_SIZE, PLAIN, content_of, key_of, seal_piece
 from capsa.core.files.pages import (
     CODEC_PIECE,
     MODE_MAX,
@@ -115,12 +115,12 @@ class Packer:
         """Whether pages of this packer can name a piece: not one in another packer's open pack, which has no id."""
         return bool(piece.pack.id) or piece.pack is self._open
 
-    def add_chunk(self, plain: Buffer, digest: bytes, *, quickly: bool = False) -> Piece:
+    def add_chunk(self, plain: Buffer, digest: bytes) -> Piece:
         """Add a chunk with this BLAKE3 digest, compressed if that is worth it."""
-        return self.add_content(self._content(plain, quickly=quickly), len(plain), digest)
+        return self.add_content(content_of(plain, self._compressor), len(plain), digest)
 
     def add_content(self, content: bytes, length: int, digest: bytes) -> Piece:
-        """Add a chunk of `length` bytes as it was in another pack."""
+        """Add a chunk of `length` bytes, given its `content_of`."""
         if not self._fits(content):
             self._seal(self.shape.pack_size)
         return self._append(Label.SEAL_PACKED_CHUNK, content, length, digest)
@@ -153,14 +153,14 @@ class Packer:
 
     def _add_page(self, make: Callable[[], Struct], length: int) -> Piece:
         """Add a page, which is made anew if it needs another pack: then the pieces in this one have an id."""
-        if not self._fits(content := self._content(encode(make()), _COMPRESSED_SIZE_MIN)):
+        if not self._fits(content := self._page_content(make())):
             self._seal(self.shape.pack_size)
-            content = self._content(encode(make()), _COMPRESSED_SIZE_MIN)
+            content = self._page_content(make())
         return self._append(Label.SEAL_PACKED_PAGE, content, length, b"")
 
-    def _content(self, plain: Buffer, size_min: int = 0, *, quickly: bool = False) -> bytes:
-        frame = self._compressor.shrink(plain, quickly=quickly) if len(plain) >= size_min else None
-        return PLAIN + plain if frame is None else COMPRESSED + frame
+    def _page_content(self, page: Struct) -> bytes:
+        plain = encode(page)
+        return content_of(plain, self._compressor) if len(plain) >= _COMPRESSED_SIZE_MIN else PLAIN + plain
 
     def _fits(self, content: bytes) -> bool:
         return len(self._data) == HEADER_SIZE or len(self._data) + len(content) + TAG_SIZE <= self.shape.pack_size

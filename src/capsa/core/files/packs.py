@@ -14,7 +14,7 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from capsa.core.compression import decompress
+from capsa.core.compression import Compressor, decompress
 from capsa.core.encryption import TAG_SIZE, is_pack
 from capsa.core.ids import Buffer
 from capsa.core.keys import Label, length_prefixed
@@ -30,6 +30,12 @@ COMPRESSED: Final = b"\1"
 @cache
 def _key_prefix(label: Label) -> bytes:
     return length_prefixed(label.encode())
+
+
+def content_of(plain: Buffer, compressor: Compressor) -> bytes:
+    """Return the content of a piece with these bytes, which are compressed if that is worth it."""
+    frame = compressor.shrink(plain)
+    return PLAIN + plain if frame is None else COMPRESSED + frame
 
 
 def key_of(secret: bytes, label: Label, content: bytes) -> bytes:

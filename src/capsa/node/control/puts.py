@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
+from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_at, unpack
 from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
@@ -77,6 +77,8 @@ class PutHandlers(Component):
         kept = set(await self._store.claimed([BlockId(block) for block in message.ids]))
         if self._targets is not None and not message.may_borrow:
             kept -= await self._targets.borrowed.find(sorted(kept))
+        if self._targets is not None and message.route is c.Route.TARGETS:
+            kept |= self._targets.stream.unsettled.intersection(message.ids)
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
         return c.Wanted(wanted, self._batch() if wanted else BATCH_MAX), ()
 
@@ -90,11 +92,28 @@ class PutHandlers(Component):
         # What this home has already may be on other nodes, too: `replicate` asks them before it sends.
         fresh = [blocks[index] for index in new]
         copies = message.copies if message.spread else 0
-        await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
+        if message.route is c.Route.TARGETS and (bypassing := await self._bypass(claim, fresh)):
+            blocks, fresh, copies = [one for one in blocks if one[0] not in bypassing], [], 0
+        if blocks:
+            await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
+        if self._targets is not None and message.route is c.Route.HOME_AND_TARGETS:
+            await self._targets.stream.copy(claim, fresh)
         if not copies:  # they cross no line
             return c.Kept(new, BATCH_MAX), ()
         self._rate.note(sum(len(data) for _, data in fresh), loop_time())
         return c.Kept(new, self._batch()), ()
+
+    async def _bypass(self, claim: ClaimId, new: BlockBatch) -> set[BlockId]:
+        """Give the targets those new blocks that need no local copy, if they can take them; return their ids."""
+        large = [(block, data) for block, data in new if len(data) > self._config.page_size]  # a page stays at home
+        if (
+            large
+            and self._targets
+            and self._targets.replace_holders
+            and await self._targets.stream.bypass(claim, large)
+        ):
+            return {block for block, _ in large}
+        return set()
 
     def _batch(self) -> int:
         """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""
@@ -120,6 +139,8 @@ class PutHandlers(Component):
         part = self._storage.parse_part(message.part)
         if part.owner != self._config.owner:
             raise RefusedError("This node stores only claims of its own owner.")
+        if self._targets is not None:
+            await self._targets.stream.settle(part)
         missing = await self._store.missing(list(part.sizes))
         if missing and not await self._offloader.complete(part, missing):
             raise ChangedError(f"{len(missing)} blocks of this claim did not reach the node.", "Put the file again.")

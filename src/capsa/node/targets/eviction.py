@@ -76,11 +76,11 @@ class LocalCopyEviction(Component):
                 return
             await site.locate()
             async with self._updater.writing(site, compare=False) as (store, _, _):
-                await self._find_intact(store, sizes)  # the others are written again
+                await find_intact(store, sizes)  # the others are written again
                 blocks = await live_blocks(self._segments, part, self._clock.now())
                 await self._updater.copy_part(site, store, part, blocks, progress := Progress())
                 await store.flush()
-                site.evicted += progress.copied
+                site.copied_early += progress.copied
                 await self._places.add(site.id, {block: sizes[block] for block in await store.claimed(list(sizes))})
 
     async def catch_up(self, site: Site) -> None:
@@ -92,22 +92,12 @@ class LocalCopyEviction(Component):
                 await store.flush()
                 there = await store.claimed(list(sizes))
                 last_copies = {block: sizes[block] for block in await self._segments.present(there)}
-                damaged = last_copies.keys() - await self._find_intact(store, last_copies)
+                damaged = last_copies.keys() - await find_intact(store, last_copies)
                 there = [block for block in there if block not in damaged]
             await self._places.add(site.id, {block: sizes[block] for block in there})
             await self._drop(there)
             needed = {block for block, _ in await self._segments.covering(list(sizes), self._config.owner)}
             await self._places.remove(NOWHERE, sizes.keys() - needed)
-
-    async def _find_intact(self, store: TargetStore, sizes: Mapping[BlockId, int]) -> set[BlockId]:
-        """Read those of some blocks that a target has, before their local copy goes; the wrong ones become damaged."""
-        missing, intact = set(await store.missing(list(sizes))), set[BlockId]()
-        there = [block for block in sizes if block not in missing]
-        for batch in batched(there, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=sizes.__getitem__):
-            intact.update(await read_blocks(store, batch))
-        if damaged := [block for block in there if block not in intact]:
-            await store.quarantine(damaged)
-        return intact
 
     async def _drop(self, blocks: Sequence[BlockId]) -> None:
         targets = self._registry.records.keys()
@@ -229,3 +219,14 @@ class LocalCopyEviction(Component):
         async for sizes in self._only_on(target):
             await self._segments.quarantine(list(sizes))
         await self._places.remove_target(target)
+
+
+async def find_intact(store: TargetStore, sizes: Mapping[BlockId, int]) -> set[BlockId]:
+    """Read those of some blocks that a target has, before their local copy goes; the wrong ones become damaged."""
+    missing, intact = set(await store.missing(list(sizes))), set[BlockId]()
+    there = [block for block in sizes if block not in missing]
+    for batch in batched(there, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=sizes.__getitem__):
+        intact.update(await read_blocks(store, batch))
+    if damaged := [block for block in there if block not in intact]:
+        await store.quarantine(damaged)
+    return intact

@@ -38,6 +38,7 @@ from capsa.node.targets.recovery import TargetRecovery, marks_of
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.seeding import Seeder
 from capsa.node.targets.site import EmptiedError, Site
+from capsa.node.targets.stream import TargetStream
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
@@ -87,6 +88,7 @@ class TargetKeeper(Component, TaskOwner):
         maintenance.collector.longest_target_bin = self._longest_bin
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
         self.writes = TargetWrites(context, self, self._updater)
+        self.stream = TargetStream(context, registry, self._updater, self.site, self.spawn)
         self._seeder = Seeder(context, peers, replication, maintenance)
         self._sites: dict[str, Site] = {}
         self._catching_up: dict[str, asyncio.Task[None]] = {}
@@ -267,7 +269,7 @@ class TargetKeeper(Component, TaskOwner):
             progress.was_ahead = site.was_ahead
         try:
             descriptor = await self._locate_for_writing(site, progress)
-            progress.copied, site.evicted = progress.copied + site.evicted, 0
+            progress.copied, site.copied_early = progress.copied + site.copied_early, 0
             await self.registry.move(site.id, site.address)
             # The descriptor is not authenticated, so it cannot shorten the period that this computer knows.
             bin_days = max(descriptor.bin_days, self.registry.get(site.id).bin_days)
@@ -304,6 +306,7 @@ class TargetKeeper(Component, TaskOwner):
         if not (site.address.is_bucket or progress.lacking):
             site.rests_until = loop_time() + site.rest_s
         site.has_read_error = False
+        self.stream.note_updated(site.id)
         progress.is_collection_due = self.collector.is_due(site, progress)
         if progress.lacks_claims:  # a failure would tell the status that the files are not on it, but they may be
             await self._note_failure(site.id, "")
@@ -446,6 +449,7 @@ class TargetKeeper(Component, TaskOwner):
     # --- catching up
 
     async def _look(self) -> None:
+        self.stream.drop_idle()
         for record in list(self.registry.records.values()):
             site, running = self.site(record.id), self._catching_up.get(record.id)
             if (
@@ -499,6 +503,8 @@ class TargetKeeper(Component, TaskOwner):
 
     async def read(self, block: BlockId) -> Buffer | None:
         """Return a block from any target that is there, or None."""
+        if (data := self.stream.read(block)) is not None:
+            return data
         with suppress(DiskError, NotFoundError):
             return await self._read_relied_on(block, ())
         return None

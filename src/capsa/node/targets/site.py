@@ -97,8 +97,8 @@ class Site(Component):
         """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
         self.rest_s = REST_SECONDS_MIN
         """For how long it rests after a complete update, if it is a disk."""
-        self.evicted = 0
-        """The bytes that were moved to it since its last update, which reports them as its own."""
+        self.copied_early = 0
+        """The bytes that were written to it since its last update, which reports them as its own."""
         self.offered: dict[bytes, ReleaseNote] = {}
         """The releases that the next collection writes if the target is full, by their digests."""
         self.losses: LossRecord | None = None

@@ -224,7 +224,8 @@ class TargetUpdater(Component):
             # Before the parts are listed: this update may miss a claim that is signed again later.
             discoveries = (await self._last_count.recall()).discoveries
             lacked_claims = await self._last_count.lacks_claims()
-            await self._fill_reserve(site, store, prefix, is_first=newest is None)
+            expected = await self._segments.size_of(self._config.owner) if newest is None else 0
+            await self.fill_reserve(site, store, prefix, expected=expected)
             await self._find_damage(site, store, others, check=check)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             copy.in_other_stores = await self._find_in_other_stores(site, others)
@@ -274,7 +275,7 @@ class TargetUpdater(Component):
                 await done(lacks=(), excused=())
                 await self._release(store, [*state.releases, *releases], states)
                 await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
-                await self._fill_reserve(site, store, prefix)
+                await self.fill_reserve(site, store, prefix)
                 progress.is_finished = True
             elif (
                 progress.lacking == progress.elsewhere
@@ -296,8 +297,9 @@ class TargetUpdater(Component):
             proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes no `inherited`
         return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
-    async def _fill_reserve(self, site: Site, store: TargetStore, prefix: str, *, is_first: bool = False) -> None:
-        size = max(await store.size(), await self._segments.size_of(self._config.owner) if is_first else 0)
+    async def fill_reserve(self, site: Site, store: TargetStore, prefix: str, *, expected: int = 0) -> None:
+        """Fill the reserve for a store of its present size, or of the `expected` bytes if these are more."""
+        size = max(await store.size(), expected)
         await fill_reserve(site.requests, prefix, reserve_size(size, min(SEGMENT_SIZE, self._config.segment_size)))
 
     def _without(self, releases: Sequence[bytes], claims: Set[ClaimId]) -> list[bytes]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 from typing import Final
 
-from capsa.core.bucket.objects import ObjectName, Record, encode_object
+from capsa.core.bucket.objects import ObjectName, PendingBlock, Record, encode_object, lay_out
 from capsa.core.store.segments import (
     RECORD_HEADER_SIZE,
     SEGMENT_HEADER_SIZE,
@@ -176,19 +176,43 @@ class Uploader:
             if name.segment_size < abs(state.frontier) or not summary:
                 await context.run(Lane.DISK, self._cut, state, name.segment_size if summary else 0)
                 return
-            etag = await self._send(name, pieces)
+            stamp = await self._send(name, pieces)
             del pieces
-        stamp = etag and ObjectInfo(str(name), name.size, etag).stamp
         await context.run(Lane.DISK, self._record, StoredObject(state.number, name, stamp, state.secret), summary)
         await self._segments.let_go(context, state.number)
 
+    async def upload_blocks(self, blocks: Sequence[PendingBlock]) -> None:
+        """Write blocks from memory as one object, behind all that is spooled. A failure is raised, and not retried.
+
+        The index learns of the blocks only once the bucket has them. If the process dies in between, the next listing
+        finds the object.
+        """
+        context = self._context
+        await self.flush(self._disk.spooled)
+        await self._lease.hold()
+        segment = await context.run(Lane.DISK, self._next_segment)
+        records = lay_out(blocks, int(context.clock.now()))
+        name, pieces = encode_object(segment.number, context.node, records)
+        stored = StoredObject(segment.number, name, await self._send(name, pieces), segment.secret)
+        await context.run(Lane.DISK, self._index, stored, [one.summarised() for one in records])
+
+    def _next_segment(self) -> SegmentHeader:
+        self._segments.carrier.seal()
+        return self._segments.log.next_header()
+
+    def _index(self, stored: StoredObject, summary: list[Record]) -> None:
+        self._segments.guard.check_pins()
+        self._context.table.add([(stored, summary)])
+        state = SegmentState(stored.number, stored.secret, stored.name.segment_size, sealed=True)
+        self._segments.index.commit([(one.header, stored.place(one), None) for one in summary], [state])
+
     async def _send(self, name: ObjectName, pieces: list[bytes]) -> str:
-        """Write an object, and learn how fast the line is; from a failure, how fast at most."""
+        """Write an object, and return its stamp. Learn how fast the line is; from a failure, how fast at most."""
         began, most = loop_time(), self._rate
         try:
             etag = await self._context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
             most = math.inf
-            return etag
+            return etag and ObjectInfo(str(name), name.size, etag).stamp
         finally:
             if 2 * name.size >= _SPOOL_SIZE_MIN:
                 self._rate = max(_RATE_MIN, min(most, name.size / max(loop_time() - began, 0.001)))

@@ -14,7 +14,7 @@ from typing import Final
 import apsw
 
 from capsa.core.bucket.budget import Budget
-from capsa.core.bucket.objects import SEGMENT_SIZE
+from capsa.core.bucket.objects import SEGMENT_SIZE, PendingBlock
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import NotFoundError
@@ -189,6 +189,11 @@ class TargetStore(BucketStore):
             group.create_task(self._ranges.run())
             if not self._read_only:
                 group.create_task(self._uploader.run())
+
+    async def put_object(self, blocks: Sequence[PendingBlock]) -> None:
+        """Write blocks that are missing here as one object, without the spool. The caller has checked their ids."""
+        async with self._object_compaction.turn:  # a listing would take the object for another writer's
+            await self._uploader.upload_blocks(blocks)
 
     async def claim(self, part: ClaimPart) -> None:
         """Store a claim part. The target has it only after `flush`, so that many parts share an object."""

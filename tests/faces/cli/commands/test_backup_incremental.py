@@ -7,6 +7,7 @@ import random
 import shutil
 import stat
 from collections import Counter
+from functools import partial
 
 import pytest
 
@@ -14,6 +15,7 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog import contents
 from capsa.client.changes.detector import ChangeDetector
 from capsa.client.link import HomeLink
+from capsa.client.scan import walk
 from capsa.testing.world.sources import SeededEntropy
 from tests.faces.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.variants import few
@@ -66,6 +68,46 @@ def test_an_unchanged_folder_gets_its_snapshot_without_a_comparison(ann, compare
     assert [one["id"] for one in ann.snapshots()] == [made["snapshot"]["id"]]
     ann.restore("docs", "-o", "out")
     assert read("out/docs") == {"a": "a", "b": "b", "sub/c": "c", "build/CACHEDIR.TAG": CACHE_TAG}
+
+
+def want_copies(ann):
+    """Begin again with a home that wants copies and has no members, and with a folder for a target."""
+    ann.home = ann.home.with_name("alone")
+    ann("init", "--name", "Ann")
+    (ann.folder / "usb").mkdir()
+
+
+@pytest.mark.parametrize("disk", few(["in the drawer", "present", "none"]))
+@pytest.mark.parametrize("local_copy", few(["no", "yes"]))
+def test_files_that_lack_copies_are_not_compared_again_and_the_exit_code_stays_4(ann, compared, disk, local_copy):
+    want_copies(ann)
+    (ann.docs / "photo.jpg").write_bytes(photo := os.urandom(400_000))
+    if disk != "none":
+        ann("target", "add", "usb", code=None)
+    if disk == "in the drawer":
+        (ann.folder / "usb").rename("drawer")
+    first = ann.backup("--local-copy", local_copy, code=4)
+    compared.clear()
+    write(ann.docs, {"a": "changed"})
+    second = ann.backup("--local-copy", local_copy, code=4)
+    assert compared == {"docs/a"}
+    assert second["copies"] == first["copies"]
+    if disk == "in the drawer":
+        (ann.folder / "drawer").rename("usb")
+    for _ in range(2):
+        compared.clear()
+        said = ann.text("backup", "docs", "--to", "usb", "--local-copy", local_copy, code=4)  # it shares the disk
+        assert ("No local copy" in said) == (local_copy == "no")
+        assert (ann("status", code=None).last["bytes"] < len(photo)) == (local_copy == "no")
+    assert not compared
+    assert restored(ann)["photo.jpg"][0] == photo
+
+
+def test_a_first_backup_lists_each_folder_once(ann, monkeypatch):
+    listed, list_folder = [], walk.list_folder
+    monkeypatch.setattr(walk, "list_folder", lambda folder: listed.append(folder) or list_folder(folder))
+    ann.backup()
+    assert len(listed) == 2
 
 
 def rewrite_in_secret(ann):
@@ -218,7 +260,12 @@ def seeded(monkeypatch):
 
 
 @pytest.mark.usefixtures("seeded")
-def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_folder(ann, monkeypatch):
+@pytest.mark.parametrize("lacks_copies", few([False, True]))
+def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_folder(ann, monkeypatch, lacks_copies):
+    backup = partial(ann.backup, code=4 * lacks_copies)
+    if lacks_copies:
+        want_copies(ann)
+        ann("target", "add", "usb", code=None)
     counts, open_page, call = Counter(), contents.open_page, HomeLink.call
     monkeypatch.setattr(contents, "open_page", lambda *given: counts.update(["pages"]) or open_page(*given))
     monkeypatch.setattr(HomeLink, "call", lambda *given: counts.update(["requests"]) or call(*given))
@@ -227,11 +274,11 @@ def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_fold
         write(ann.docs, {f"many/{number // 50}/{number}": "x" for number in range(files)})
         for path in (ann.docs, *ann.docs.rglob("*")):
             os.utime(path, (files, files))
-        ann.backup()
+        backup()
         write(ann.docs, {"many/1/50": "changed"})
         os.utime(ann.docs / "many/1/50", (files + 1, files + 1))
         counts.clear()
-        assert ann.backup()["changed"] == 1
+        assert backup()["changed"] == 1
         return counts.copy()
 
     write(ann.docs, {"build/CACHEDIR.TAG": CACHE_TAG, "build/object": "o"})

@@ -1,0 +1,220 @@
+"""Write the blocks of a backup to the targets as they arrive, in whole objects and without a spool.
+
+A *copy* is also in the home's store. It only spares the next update some work, and may be dropped at any time.
+
+A block that *bypasses* the home's store counts for nothing until it is *settled*: every target has it, together with
+the claim part that keeps it there. If anything fails before that, the block is forgotten and its claim is refused. The
+command then reads its files again, and their blocks wait in the home's store.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+from capsa.core.batches import BlockBatch
+from capsa.core.bucket.objects import SEGMENT_SIZE, PendingBlock
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.store.segments import record_size
+from capsa.errors import CapsaError, NotFoundError
+from capsa.node.context import Component, NodeContext
+from capsa.node.targets.eviction import find_intact
+from capsa.node.targets.progress import Progress
+from capsa.node.targets.recovery import live_blocks
+from capsa.node.targets.registry import TargetRegistry
+from capsa.node.targets.site import Site, Spawn
+from capsa.node.targets.update import TargetUpdater
+from capsa.runtime import concurrently, loop_time
+from capsa.stores.targets.store import TargetStore
+from capsa.stores.wrappers.verify import check
+
+_TURN_SECONDS: Final = 20.0
+"""How long a backup waits for another task on a target. An update may take hours."""
+_WRITE_SECONDS: Final = 120.0
+"""The limit for one step on a target. A command's request may wait for several steps, and has ten minutes."""
+_IDLE_SECONDS: Final = 3600.0
+"""After so long without a block, the command that sent the last ones is taken for dead."""
+
+_log = logging.getLogger(__name__)
+
+
+class TargetStream(Component):
+    """Fills one object in memory while the one before it is written. All commands share the stream."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        registry: TargetRegistry,
+        updater: TargetUpdater,
+        site_of: Callable[[str], Site],
+        spawn: Spawn,
+    ) -> None:
+        super().__init__(context)
+        self._registry = registry
+        self._updater = updater
+        self._site_of = site_of
+        self._spawn = spawn
+        self._object_size = min(SEGMENT_SIZE, self._config.segment_size)
+        self._lock = asyncio.Lock()
+        self._filling: dict[BlockId, PendingBlock] = {}
+        self._filled_size = 0
+        self._in_flight: Mapping[BlockId, PendingBlock] = {}
+        self._writing: asyncio.Task[None] | None = None
+        self._failed = set[str]()
+        """The ids of the targets that get nothing until they were updated."""
+        self._last_block_at = -math.inf
+        self.unsettled = set[BlockId]()
+        """The blocks that have bypassed the home's store, and that no claim part keeps on the targets yet."""
+
+    async def copy(self, claim: ClaimId, blocks: BlockBatch) -> None:
+        """Take blocks that the home's store has, for the disks and shares that are present."""
+        if any(not site.address.is_bucket for site in self._usable_sites()):
+            async with self._lock:
+                await self._add(claim, blocks)
+
+    async def bypass(self, claim: ClaimId, blocks: BlockBatch) -> bool:
+        """Take blocks in place of the home's store, if every target is present; return whether they were taken."""
+        async with self._lock:
+            for site in self._usable_sites():
+                if not site.is_present:
+                    with suppress(CapsaError, TimeoutError):
+                        async with self._guarding(site):
+                            await site.locate()
+            if not self._are_all_usable():
+                return False
+            check(blocks)
+            self.unsettled.update(block for block, _ in blocks)
+            await self._add(claim, blocks)
+            return True
+
+    def read(self, block: BlockId) -> bytes | None:
+        """Return an unsettled block that is still in memory."""
+        found = self._filling.get(block) or self._in_flight.get(block)
+        return found.data if found and block in self.unsettled else None
+
+    async def settle(self, part: ClaimPart) -> None:
+        """Let the unsettled blocks of a part count as the home's. If that fails, they stay missing."""
+        if self.unsettled.isdisjoint(part.sizes):
+            return
+        async with self._lock:
+            await self._begin_writing()
+            await self._finish_writing()
+            missing = await self._storage.store.missing(list(part.sizes))
+            if missing and self.unsettled.issuperset(missing) and self._are_all_usable():
+                sites = self._usable_sites()
+                if all(await concurrently(self._claim(site, part, missing) for site in sites)):
+                    await self._rely_on(sites, {block: part.sizes[block] for block in missing})
+            self.unsettled.difference_update(part.sizes)
+
+    def note_updated(self, target: str) -> None:
+        """Use a target again after its update. The copies in memory are dropped, and left to the other updates."""
+        self._failed.discard(target)
+        if not self.unsettled:
+            self._take_object()
+
+    def drop_idle(self) -> None:
+        """Forget what a command that died has left."""
+        if loop_time() - self._last_block_at > _IDLE_SECONDS:
+            self._take_object()
+            self.unsettled.clear()
+
+    def _usable_sites(self) -> list[Site]:
+        """Return the targets without a known fault. On a full one, only an update may use the space that is freed."""
+        records = (one for one in self._registry.records.values() if not (one.failure or one.fault))
+        return [self._site_of(one.id) for one in records if one.id not in self._failed]
+
+    def _are_all_usable(self) -> bool:
+        return 0 < len(self._usable_sites()) == len(self._registry.records)
+
+    # --- filling objects
+
+    async def _add(self, claim: ClaimId, blocks: BlockBatch) -> None:
+        self._last_block_at = loop_time()
+        for block, data in blocks:
+            size = record_size(len(data))
+            if self._filled_size + size > self._object_size:
+                await self._begin_writing()
+            self._filling[block] = PendingBlock(block, claim, bytes(data))
+            self._filled_size += size
+
+    def _take_object(self) -> dict[BlockId, PendingBlock]:
+        blocks, self._filling, self._filled_size = self._filling, {}, 0
+        return blocks
+
+    async def _begin_writing(self) -> None:
+        await self._finish_writing()
+        if blocks := self._take_object():
+            self._in_flight = blocks
+            self._writing = self._spawn(self._write_to_all(blocks))
+
+    async def _finish_writing(self) -> None:
+        if self._writing is not None:
+            await asyncio.wait([self._writing])
+
+    # --- on the targets
+
+    async def _write_to_all(self, blocks: Mapping[BlockId, PendingBlock]) -> None:
+        sites = self._usable_sites()
+        if self.unsettled.isdisjoint(blocks):  # mere copies must not make a snapshot wait for an upload or an update
+            sites = [site for site in sites if not (site.address.is_bucket or site.turn.locked())]
+        await concurrently(self._write(site, blocks) for site in sites)
+        self._in_flight = {}
+
+    async def _write(self, site: Site, blocks: Mapping[BlockId, PendingBlock]) -> None:
+        with suppress(CapsaError, TimeoutError):
+            async with self._using(site) as (store, prefix):
+                # An earlier copy on the target may be damaged, which makes it missing.
+                await find_intact(
+                    store, {block: len(blocks[block].data) for block in blocks if block in self.unsettled}
+                )
+                if new := [blocks[block] for block in await store.missing(list(blocks))]:
+                    size = sum(len(one.data) for one in new)
+                    await self._updater.fill_reserve(site, store, prefix, expected=await store.size() + size)
+                    await store.put_object(new)
+                    site.copied_early += size
+
+    async def _claim(self, site: Site, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
+        """Write a part to a target; return whether it keeps these blocks there."""
+        with suppress(CapsaError, TimeoutError):
+            async with self._using(site) as (store, _):
+                if await store.missing(blocks):
+                    raise NotFoundError("It lacks blocks that were written a moment ago.")
+                needed, progress = await live_blocks(self._storage.segments, part, self._clock.now()), Progress()
+                await self._updater.copy_part(site, store, part, needed, progress)
+                await store.flush()
+                site.copied_early += progress.copied
+                return set(await store.claimed(blocks)).issuperset(blocks)
+        return False
+
+    async def _rely_on(self, sites: Sequence[Site], sizes: Mapping[BlockId, int]) -> None:
+        for site in sites:
+            await self._storage.tier.places.add(site.id, sizes)
+
+    @asynccontextmanager
+    async def _using(self, site: Site) -> AsyncIterator[tuple[TargetStore, str]]:
+        """Yield this computer's store on a target, with its prefix, once no other task writes there."""
+        async with self._guarding(site), asyncio.timeout(_TURN_SECONDS) as waiting, site.turn:
+            waiting.reschedule(None)
+            self._registry.get(site.id)  # it may have been removed meanwhile
+            await site.locate()
+            async with self._updater.writing(site, compare=False) as (store, prefix, _):
+                yield store, prefix
+
+    @asynccontextmanager
+    async def _guarding(self, site: Site) -> AsyncIterator[None]:
+        """Give up a target if the context fails or hangs. The update at the end of the backup reports why."""
+        try:
+            async with asyncio.timeout(_WRITE_SECONDS):
+                yield
+        except (CapsaError, TimeoutError) as error:
+            _log.debug("blocks wait for the next update of a target: %r", error)
+            if isinstance(error, TimeoutError):
+                site.reopen()  # the write that was given up may still arrive
+            self._failed.add(site.id)
+            self.unsettled.clear()
+            raise
