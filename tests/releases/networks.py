@@ -87,7 +87,7 @@ def mixed_network(folder: Path, one: Capsa, other: Capsa, *, packs: bool = True)
     try:
         network.capsas["ann"] = one
         network.phrase = network.ask("ann", "init", "--name", "Ann", "--copies", "2")["phrase"]
-        if not packs and one is TODAY:
+        if not packs and one.name == TODAY.name:
             forgo_packs(folder / "ann")
         network.up("ann")
         network.join("ben", other, host="ann")

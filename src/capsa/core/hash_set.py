@@ -7,6 +7,8 @@ from collections.abc import Hashable
 from typing import Final
 
 _BUCKETS: Final = 16_384
+_NEWEST_MAX: Final = 16_384
+"""Up to so many hashes are in a plain set, which is several times as fast and takes a megabyte."""
 
 
 class HashSet:
@@ -14,23 +16,29 @@ class HashSet:
 
     def __init__(self) -> None:
         self._buckets = defaultdict[int, bytearray](bytearray)
+        self._newest = set[int]()
         self._count = 0
 
     def add(self, member: Hashable) -> None:
         """Add a member, unless it is there."""
-        bucket, mark = _place(member)
-        if mark not in (marks := self._buckets[bucket]):
-            marks += mark
-            self._count += 1
+        if member in self:
+            return
+        self._newest.add(hash(member))
+        self._count += 1
+        if len(self._newest) == _NEWEST_MAX:
+            for number in self._newest:
+                self._buckets[number % _BUCKETS] += _mark(number)
+            self._newest.clear()
 
     def __len__(self) -> int:
         return self._count
 
     def __contains__(self, member: Hashable) -> bool:
-        bucket, mark = _place(member)
-        return mark in self._buckets.get(bucket, b"")
+        if (number := hash(member)) in self._newest:
+            return True
+        marks = self._buckets.get(number % _BUCKETS)
+        return marks is not None and _mark(number) in marks
 
 
-def _place(member: Hashable) -> tuple[int, bytes]:
-    number = hash(member)
-    return number % _BUCKETS, number.to_bytes(8, "big", signed=True)
+def _mark(number: int) -> bytes:
+    return number.to_bytes(8, "big", signed=True)

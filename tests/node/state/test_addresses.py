@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ async def test_a_member_is_found_again_after_a_restart_when_all_known_addresses_
         await network.acquainted("ann", "ben")
 
         async def stored() -> bool:
-            with sqlite3.connect(f"file:{tmp_path / 'ben' / 'state.db'}?mode=ro", uri=True) as state:
+            with closing(sqlite3.connect(f"file:{tmp_path / 'ben' / 'state.db'}?mode=ro", uri=True)) as state:
                 rows = state.execute("SELECT value FROM meta WHERE key='addresses'").fetchall()
             return any(here.encode() in value for (value,) in rows)
 

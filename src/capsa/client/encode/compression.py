@@ -12,7 +12,7 @@ from capsa.core.files.packs import content_of
 from capsa.core.ids import Buffer
 from capsa.runtime import Lane, Workers, in_parallel
 
-_JOB_SIZE: Final = 512 * 1024
+_JOB_SIZE: Final = 256 * 1024
 """The bytes of one job. They take some milliseconds, which is far longer than handing them to a thread."""
 
 

@@ -1,13 +1,15 @@
 """Store a batch of files in packs: read them, look up what is stored already, and pack and send the rest.
 
-One job reads and hashes a few hundred small files. Meanwhile, the chunks of the files before them are compressed on all
-cores, and then one job encrypts these into packs.
+One job reads and hashes a few hundred files, all cores compress their chunks, and one job encrypts these into packs.
+These steps take turns. Reading releases the interpreter's lock for each system call, so beside another step it would
+cost more in handovers of that lock than it gains. Only large files are read while they are packed.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Final, ParamSpec, TypeAlias, TypeVar
 
@@ -39,6 +41,8 @@ from capsa.runtime import Entropy, Lane, Workers, flat_task_group
 
 _INLINE_SIZE_MAX: Final = 4096
 """Longer content is a chunk beside its root page: a copy of the file under another name or time shares it."""
+_READ_TOGETHER: Final = 4 * 1024 * 1024
+"""The bytes of the files that one job reads."""
 _HOLES_TOGETHER: Final = 128
 """Chunks of zeros in one portion. They are neither read nor cut."""
 _MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")
@@ -60,6 +64,24 @@ class _Small(Struct, frozen=True):
     name: bytes
 
 
+class _Medium(Struct, frozen=True):
+    """A file that is too long for one chunk beside its root page, and short enough to be read and cut in one go."""
+
+    task: Task
+    opened: Opened
+    data: memoryview
+    digest: bytes
+    chunks: Sequence[_Chunk]
+
+
+class _Portion(Struct, frozen=True):
+    """The next chunks of a file, and where they are added."""
+
+    chunks: Sequence[_Chunk]
+    tree: PackedTree
+    claim: PackClaim
+
+
 class _Packed(Struct, frozen=True):
     """A file whose pieces are all in packs, which may still be open."""
 
@@ -69,7 +91,6 @@ class _Packed(Struct, frozen=True):
     describe: Callable[[Cap], SealedFile]
 
 
-_Read: TypeAlias = _Small | Opened | CapsaError
 _Twin: TypeAlias = tuple[Piece, PackedRoot]
 _Chunk: TypeAlias = tuple[memoryview, bytes, bytes]
 """Plain bytes, their digest, and their name in the index."""
@@ -131,6 +152,8 @@ class _Batch:
         self._others: list[Draft | Stored] = []
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
         """Those of small files, by packer and digest."""
+        self._always_cut_max = self._shape.chunk_size // 4 - 1
+        """Files of up to so many bytes are packed even if they do not shrink."""
         self._sampler = Compressor()
         self._sources: set[Source] = set()
         """Those that are open, unless a task of their own streams them."""
@@ -138,40 +161,24 @@ class _Batch:
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
-        portions = [tasks[batch] for batch in in_batches([task.size for task in tasks], self._shape.inline_max)]
-        try:
-            reading = group.create_task(self._read_all(portions[0]))
-            for portion, following in zip(portions, [*portions[1:], ()], strict=True):
-                found = await reading
-                if following:
-                    reading = group.create_task(self._read_all(following))
-                await self._pack_all(portion, found, group)
-        finally:
-            self._close(self._sources)
+        whole_max = max(self._shape.inline_max, self._always_cut_max)
+        for batch in in_batches([task.size for task in tasks], whole_max, _READ_TOGETHER):
+            found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks[batch], self._read, whole_max)
+            self._sources = {one.source for one in found if isinstance(one, Opened)}
+            try:
+                await self._pack_small([one for one in found if isinstance(one, _Small)])
+                await self._pack_medium([one for one in found if isinstance(one, _Medium)], group)
+                for task, one in zip(tasks[batch], found, strict=True):
+                    if isinstance(one, CapsaError):
+                        self._others.append(Stored(task.key, error=one))
+                    elif isinstance(one, Opened):
+                        await self._pack_opened(task, one, group)
+            finally:
+                for source in self._sources:
+                    source.close()
         for packer in self._packers.values():
             await self._workers.run(Lane.CIPHER, packer.finish)
             await self._outbox.send(packer)
-
-    async def _read_all(self, tasks: Sequence[Task]) -> list[_Read]:
-        """Read the small ones of some files, and open the others."""
-        found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks, self._read_small)
-        self._sources.update(one.source for one in found if isinstance(one, Opened))
-        return found
-
-    async def _pack_all(self, tasks: Sequence[Task], found: Sequence[_Read], group: asyncio.TaskGroup) -> None:
-        await self._pack_small([one for one in found if isinstance(one, _Small)])
-        files = list(zip(tasks, found, strict=True))
-        self._others += [Stored(task.key, error=one) for task, one in files if isinstance(one, CapsaError)]
-        large = [(task, one, self._kin_names(task, one.source)) for task, one in files if isinstance(one, Opened)]
-        known = await self._index.find(name for _, _, names in large for name in names)
-        for task, opened, names in large:
-            await self._pack_opened(task, opened, [known[name] for name in names if name in known], group)
-            self._close([opened.source])
-
-    def _close(self, sources: Iterable[Source]) -> None:
-        for source in self._sources.intersection(sources):
-            self._sources.remove(source)
-            source.close()
 
     async def finish(self) -> list[Draft | Stored]:
         """Return the outcomes, once the home has all packs."""
@@ -198,11 +205,18 @@ class _Batch:
         signer = self._writer.recorder.signer
         return PackClaim(signer, self._outbox, task.new_claim(), wait=self._options.wait)
 
-    # --- small files
+    def _read(self, task: Task, opened: Opened) -> _Small | _Medium:
+        data = read_small(opened.source, opened.source.size or 0)
+        if len(data) <= self._shape.inline_max:
+            return self._small(task, opened.source, opened.seal_options, bytes(data))
+        chunks = [_name_chunk(plain, self._index) for plain in self._cutter.cut(data, last=True)]
+        return _Medium(task, opened, data, blake3(data).digest(), chunks)
 
-    def _read_small(self, task: Task, opened: Opened) -> _Small:
-        source = opened.source
-        return self._small(task, source, opened.seal_options, bytes(read_small(source, source.size or 0)))
+    @cached_property
+    def _cutter(self) -> Cutter:
+        return Cutter(self._secret, self._shape)
+
+    # --- small files
 
     def _small(self, task: Task, source: Source, options: SealOptions, data: bytes) -> _Small:
         content = Content(source.kind, len(data), blake3(data).digest(), source.link_target, data)
@@ -294,9 +308,29 @@ class _Batch:
             self._chunks[packer, file.digest] = chunk
         return chunk
 
+    # --- files of a few chunks
+
+    async def _pack_medium(self, files: Sequence[_Medium], group: asyncio.TaskGroup) -> None:
+        by_packer = defaultdict[Packer, list[_Medium]](list)
+        for file, has_twin in zip(files, await self._learn_kin([(one.task, one.opened) for one in files]), strict=True):
+            if has_twin and not file.opened.source.growing:
+                resumed = replace(file.opened, source=ResumedSource(file.opened.source, file.data, ended=True))
+                await self._streams.acquire()
+                group.create_task(self._stream(file.task, resumed, ask=True))
+            else:
+                by_packer[self._packer(file.task)].append(file)
+        for packer, some in by_packer.items():
+            portions = [_Portion(one.chunks, PackedTree(packer), self._claim(one.task)) for one in some]
+            known, contents = await self._prepare(portions, packer)
+            # Each root follows its own chunks, so that most files lie within one pack.
+            for file, portion in zip(some, portions, strict=True):
+                await self._note_added(portion, _add_chunks(portion, packer, known, contents), packer)
+                metadata = file.opened.seal_options.metadata(file.opened.source, bytes(file.data[:HEAD_SIZE]))
+                await self._add_root(file.task, file.opened, portion, metadata, file.digest)
+
     # --- large files, and streams
 
-    async def _pack_opened(self, task: Task, opened: Opened, kin: Sequence[Piece], group: asyncio.TaskGroup) -> None:
+    async def _pack_opened(self, task: Task, opened: Opened, group: asyncio.TaskGroup) -> None:
         source, options = opened.source, opened.seal_options
         try:
             head = await self._reading(_read, source, self._shape.chunk_size)
@@ -306,7 +340,7 @@ class _Batch:
             if is_small and not source.growing and (self._options.movable or len(head) > self._shape.pack_size_min):
                 await self._pack_small([self._small(task, source, options, bytes(head))])
             elif (
-                (has_twin := not is_small and await self._learn_kin(task, kin))
+                (has_twin := not is_small and any(await self._learn_kin([(task, opened)])))
                 or is_small
                 or not self._is_worth_cutting(source, metadata.media_type, head)
             ):
@@ -326,15 +360,20 @@ class _Batch:
 
     def _is_worth_cutting(self, source: Source, media_type: str, head: memoryview) -> bool:
         """Whether a large file is packed. Films and photos gain nothing, and are faster in blocks of their own."""
-        if len(head) < self._shape.chunk_size // 4 or media_type in _ARCHIVES or source.is_mostly_holes:
+        if len(head) <= self._always_cut_max or media_type in _ARCHIVES or source.is_mostly_holes:
             return True
         return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
 
     def _kin_names(self, task: Task, source: Source) -> list[bytes]:
         return [] if source.size is None else self._index.kin_names(task.key, source.size, source.mtime_ns or 0)
 
-    async def _learn_kin(self, task: Task, kin: Sequence[Piece]) -> bool:
-        """Have the index know the chunks of related files; return whether an equal one seems to be stored unpacked."""
+    async def _learn_kin(self, files: Sequence[tuple[Task, Opened]]) -> list[bool]:
+        """Have the index know the chunks of related files; return which files seem to be stored unpacked."""
+        named = [(task, self._kin_names(task, opened.source)) for task, opened in files]
+        known = await self._index.find(name for _, names in named for name in names)
+        return [await self._learn_from(task, [known[one] for one in names if one in known]) for task, names in named]
+
+    async def _learn_from(self, task: Task, kin: Sequence[Piece]) -> bool:
         before = task.policy.follows
         caps = [before.cap] if before is not None and before.packing else []
         if not caps and any(not piece.stored for piece in kin):
@@ -353,47 +392,49 @@ class _Batch:
         )
         chunks = await self._reading(reading.next_chunks)
         while not reading.ended:
-            adding = group.create_task(self._add_chunks(chunks, tree, packer, claim))
+            adding = group.create_task(self._add_portion(_Portion(chunks, tree, claim), packer))
             try:
                 chunks = await self._reading(reading.next_chunks)
             finally:
                 await adding
-        await self._add_chunks(chunks, tree, packer, claim)
+        await self._add_portion(last := _Portion(chunks, tree, claim), packer)
         digest = reading.digest.digest()
         second = SecondReading(source, tree.size, digest) if source.growing else None
         while second is not None and await self._reading(second.step):
             pass
-        root = tree.finish(metadata, digest)
-        await claim.add_tree(tree, packer)
-        self._packed.append(
-            _Packed(task, claim, root, opened.seal_options.describer(source, metadata, tree.size, digest))
-        )
+        await self._add_root(task, opened, last, metadata, digest)
 
-    async def _add_chunks(self, chunks: Sequence[_Chunk], tree: PackedTree, packer: Packer, claim: PackClaim) -> None:
-        fresh = {
-            name: piece for _, _, name in chunks if (piece := self._outbox.fresh.get(name)) and packer.may_name(piece)
-        }
-        found = await self._index.find(name for _, _, name in chunks if name not in fresh)
-        await self._outbox.secure((piece.pack.id, claim.open.id) for piece in found.values())
+    async def _add_root(self, task: Task, opened: Opened, last: _Portion, metadata: Metadata, digest: bytes) -> None:
+        """End a file whose `last` chunks were added."""
+        root = last.tree.finish(metadata, digest)
+        await last.claim.add_tree(last.tree, self._packer(task))
+        describe = opened.seal_options.describer(opened.source, metadata, last.tree.size, digest)
+        self._packed.append(_Packed(task, last.claim, root, describe))
+
+    async def _prepare(
+        self, portions: Sequence[_Portion], packer: Packer
+    ) -> tuple[dict[bytes, Piece], dict[bytes, bytes]]:
+        """Return, by name, the pieces of those chunks that are stored already, and the others in compressed form."""
+        chunks = {name: plain for one in portions for plain, _, name in one.chunks}
+        claims = {name: one.claim.open.id for one in portions for _, _, name in one.chunks}
+        fresh = {name: piece for name in chunks if (piece := self._outbox.fresh.get(name)) and packer.may_name(piece)}
+        found = await self._index.find(name for name in chunks if name not in fresh)
+        await self._outbox.secure((piece.pack.id, claims[name]) for name, piece in found.items())
         known = fresh | {name: piece for name, piece in found.items() if self._outbox.is_usable(piece.pack.id)}
-        contents = await self._writer.compressor.compress(
-            {name: plain for plain, _, name in chunks if name not in known}
+        return known, await self._writer.compressor.compress(
+            {name: chunks[name] for name in chunks if name not in known}
         )
 
-        def add() -> dict[bytes, Piece]:
-            new: dict[bytes, Piece] = {}
-            for plain, digest, name in chunks:
-                if name in known:
-                    tree.add(replace(known[name], length=len(plain), digest=digest))
-                else:
-                    known[name] = new[name] = packer.add_content(contents[name], len(plain), digest)
-                    tree.add(new[name])
-            return new
+    async def _note_added(self, portion: _Portion, new: dict[bytes, Piece], packer: Packer) -> None:
+        for name, piece in new.items():
+            portion.claim.add_new(piece, name)
+        await portion.claim.add_tree(portion.tree, packer)
+        self._progress(sum(len(plain) for plain, _, _ in portion.chunks))
 
-        for name, piece in (await self._workers.run(Lane.CIPHER, add)).items():
-            claim.add_new(piece, name)
-        await claim.add_tree(tree, packer)
-        self._progress(sum(len(plain) for plain, _, _ in chunks))
+    async def _add_portion(self, portion: _Portion, packer: Packer) -> None:
+        claim, (known, contents) = portion.claim, await self._prepare([portion], packer)
+        new = await self._workers.run(Lane.CIPHER, _add_chunks, portion, packer, known, contents)
+        await self._note_added(portion, new, packer)
         if not self._options.upload:
             await claim.claim_above()
         if not self._options.local_copy:
@@ -433,8 +474,24 @@ class _Reading:
         return self._chunk(memoryview(bytes(self._zeros_size)))
 
     def _chunk(self, plain: memoryview) -> _Chunk:
-        digest = blake3(plain).digest()
-        return plain, digest, self._index.chunk_name(digest)
+        return _name_chunk(plain, self._index)
+
+
+def _name_chunk(plain: memoryview, index: PieceIndex) -> _Chunk:
+    digest = blake3(plain).digest()
+    return plain, digest, index.chunk_name(digest)
+
+
+def _add_chunks(
+    portion: _Portion, packer: Packer, known: dict[bytes, Piece], contents: dict[bytes, bytes]
+) -> dict[bytes, Piece]:
+    """Add chunks to their tree, and pack those that are not `known`; return these, which are known from now on."""
+    new: dict[bytes, Piece] = {}
+    for plain, digest, name in portion.chunks:
+        if name not in known:
+            known[name] = new[name] = packer.add_content(contents[name], len(plain), digest)
+        portion.tree.add(replace(known[name], length=len(plain), digest=digest))
+    return new
 
 
 def _read(source: Source, size: int) -> memoryview:

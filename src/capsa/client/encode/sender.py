@@ -149,7 +149,8 @@ class Sender:
                 for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
                     some = tasks[batch]
                     await slots.acquire()
-                    group.create_task(send(some, await self._workers.run(Lane.SEAL, self.read_all, some, _seal_small)))
+                    found = await self._workers.run(Lane.SEAL, self.read_all, some, _seal_small, self._shape.inline_max)
+                    group.create_task(send(some, found))
         except NoSpaceError:
             await self._signer.give_up([opening.claim for opening in openings])
             raise
@@ -182,14 +183,16 @@ class Sender:
         now_ns = int(self._clock.now() * 1e9)
         return SealOptions(opening.secret, last_part(opening.job.key), now_ns, self._shape, opening.job.folder_metadata)
 
-    def read_all(self, tasks: Sequence[Task], read: Callable[[Task, Opened], R]) -> list[R | Opened | CapsaError]:
-        """Open files in one job, and `read` those that fit into their root pages; return the error of a failed one."""
+    def read_all(
+        self, tasks: Sequence[Task], read: Callable[[Task, Opened], R], size_max: int
+    ) -> list[R | Opened | CapsaError]:
+        """Open files in one job, and `read` those of up to `size_max` bytes; return the error of a failed one."""
         found: list[R | Opened | CapsaError] = []
         for task in tasks:
             try:
                 seal_options = self._seal_options(task.opening)  # before opening, since it records the time
                 source = task.opening.job.open()
-                if source.size is None or source.size > self._shape.inline_max:
+                if source.size is None or source.size > size_max:
                     found.append(Opened(source, seal_options))
                     continue
                 with closing(source):
@@ -294,7 +297,7 @@ def _seal_small(task: Task, opened: Opened) -> SealedFile:
     return seal_small(opened.source, opened.source.size or 0, opened.seal_options)
 
 
-def in_batches(sizes: Sequence[int | None], small_max: int) -> Iterator[slice]:
+def in_batches(sizes: Sequence[int | None], small_max: int, size_max: int = SIZE_TOGETHER) -> Iterator[slice]:
     """Yield slices of files, given their sizes, that are opened in one job each.
 
     A file larger than `small_max` bytes, or of unknown size, stays open until it is streamed, and counts as so many.
@@ -302,7 +305,7 @@ def in_batches(sizes: Sequence[int | None], small_max: int) -> Iterator[slice]:
     start = total = 0
     for index, size in enumerate(sizes):
         counted = small_max if size is None else min(size, small_max)
-        if index > start and (index - start == FILES_TOGETHER or total + counted > SIZE_TOGETHER):
+        if index > start and (index - start == FILES_TOGETHER or total + counted > size_max):
             yield slice(start, index)
             start, total = index, 0
         total += counted

@@ -29,7 +29,7 @@ THUMBNAILS: Final = b"thumbnails"
 """The purposes of a `lasting_batch`."""
 _VERSIONS_TOGETHER: Final = 1024
 """More entries than a leaf holds."""
-_PAGES_TOGETHER: Final = 32
+_PAGES_TOGETHER: Final = 64
 _NAME_SIZE: Final = 8
 """Bytes of a leaf's id that are noted: two of a million leaves have the same once in thirty million catalogs."""
 

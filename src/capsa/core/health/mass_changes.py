@@ -91,6 +91,10 @@ class ChangeTally:
     def add(self, view: KeyView) -> None:
         """Count one key. One that was first stored since is compared with its first version; one that moved is not."""
         self._keys += bool(view.versions or view.removed)
+        if len(view.versions) == 1 and not (view.removed or view.markers or self._watch.meant):  # as nearly all keys
+            is_old = view.versions[0].lamport <= self._watch.since
+            self._old, self._new = self._old + is_old, self._new + (not is_old)
+            return
         meant = (at for key, at in self._watch.meant.items() if (view.key + SEPARATOR).startswith(key + SEPARATOR))
         since = max((self._watch.since, *meant))
         ended = {dot for removal in view.removals if removal.lamport <= since for dot in removal.removes}

@@ -91,9 +91,9 @@ class PutHandlers(Component):
         self._active.add(session, [claim])
         # What this home has already may be on other nodes, too: `replicate` asks them before it sends.
         fresh = [blocks[index] for index in new]
-        copies = message.copies if message.spread else 0
+        copies = message.copies if message.spread and self._members.others() else 0
         if message.route is c.Route.TARGETS and (bypassing := await self._bypass(claim, fresh)):
-            blocks, fresh, copies = [one for one in blocks if one[0] not in bypassing], [], 0
+            blocks, fresh = [one for one in blocks if one[0] not in bypassing], []
         if blocks:
             await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
         if self._targets is not None and message.route is c.Route.HOME_AND_TARGETS:

@@ -42,6 +42,7 @@ from capsa.faces.cli.reports import PutReport, warn_if_lowered
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
+from capsa.platform.limits import share_one_heap
 from capsa.platform.processes import shell_command
 from capsa.platform.shell import quote
 
@@ -162,6 +163,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
     """Back up folders, or list, stop or resume their schedules."""
+    share_one_heap()  # blocks are made on one thread and freed on another
     how = _arguments(options)
     async with at_home(options, keys=True, members=True) as connection:
         if options.list:
