@@ -135,9 +135,15 @@ class FolderChanges:
         return await self._count_copies(scan, cached)
 
     async def _may_leave_for_targets(self, cached: CachedScan) -> bool:
-        """Whether unchanged files have local copies that were wanted until now, or that a present target can take."""
-        lines = await ask_targets(self._connection, look=True) if cached.has_waiting else ()
-        return not cached.drops_local_copies or any(line.is_present and not line.failure for line in lines)
+        """Whether unchanged files have local copies that were wanted until now, or that may no longer have to wait.
+
+        They wait for every target. So that is when all are present, or when one has returned and lacks something.
+        """
+        if not cached.has_waiting:
+            return not cached.drops_local_copies
+        lines = await ask_targets(self._connection, look=True)
+        usable = [line for line in lines if line.is_present and not line.failure]
+        return len(usable) == len(lines) or not all(line.is_current for line in usable)
 
     async def _count_copies(self, scan: Scan, cached: CachedScan) -> Unchanged:
         """Do as `check_unchanged`, by what the node knows of each file."""

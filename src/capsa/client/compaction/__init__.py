@@ -1,6 +1,6 @@
 """Compaction: `survey` finds the packs that are mostly dead, and `compactor` moves what lives in them.
 
-`conflicts` resolves what other computers did with those versions meanwhile.
+`conflicts` resolves what other computers did with those versions meanwhile. `estimate` updates a survey for `du`.
 
 May use, of the packages beside it: `bin`, `catalog`, `claim`, `commit`, `copies`, `encode`, `files`, `listings`,
 `needs`, `puts`, `scan`, `snapshots`.

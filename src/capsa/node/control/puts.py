@@ -105,15 +105,10 @@ class PutHandlers(Component):
 
     async def _bypass(self, claim: ClaimId, new: BlockBatch) -> set[BlockId]:
         """Give the targets those new blocks that need no local copy, if they can take them; return their ids."""
+        if self._targets is None or not self._targets.replace_holders:
+            return set()
         large = [(block, data) for block, data in new if len(data) > self._config.page_size]  # a page stays at home
-        if (
-            large
-            and self._targets
-            and self._targets.replace_holders
-            and await self._targets.stream.bypass(claim, large)
-        ):
-            return {block for block, _ in large}
-        return set()
+        return {block for block, _ in large} if large and await self._targets.stream.bypass(claim, large) else set()
 
     def _batch(self) -> int:
         """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""

@@ -103,6 +103,20 @@ def test_files_that_lack_copies_are_not_compared_again_and_the_exit_code_stays_4
     assert restored(ann)["photo.jpg"][0] == photo
 
 
+@pytest.mark.full
+def test_files_that_wait_for_a_second_disk_in_the_drawer_are_not_compared_again(ann, compared):
+    want_copies(ann)
+    (ann.docs / "photo.jpg").write_bytes(os.urandom(400_000))
+    (ann.folder / "other").mkdir()
+    for disk in ("usb", "other"):
+        ann("target", "add", disk, code=None)
+    (ann.folder / "other").rename("drawer")
+    for _ in range(2):
+        compared.clear()
+        ann.backup("--local-copy", "no", code=4)
+    assert not compared
+
+
 def test_a_first_backup_lists_each_folder_once(ann, monkeypatch):
     listed, list_folder = [], walk.list_folder
     monkeypatch.setattr(walk, "list_folder", lambda folder: listed.append(folder) or list_folder(folder))
