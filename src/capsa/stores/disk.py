@@ -10,8 +10,8 @@ import errno
 import os
 import shutil
 from collections import deque
-from collections.abc import Hashable, Sequence
-from contextlib import suppress
+from collections.abc import Hashable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final, Protocol
@@ -294,12 +294,8 @@ class SystemDisk:
             os.close(create_file(self._root / name))
         for suffix in ("", "-wal", "-shm"):
             wait_until_free(self._root / (name + suffix))
-        connection = apsw.Connection(str(self._root / name))
-        try:
+        with closed_on_failure(apsw.Connection(str(self._root / name))) as connection:
             self._configure(connection, durable=durable)
-        except BaseException:
-            connection.close()
-            raise
         return connection
 
     def _configure(self, connection: apsw.Connection, *, durable: bool) -> None:
@@ -311,6 +307,16 @@ class SystemDisk:
         connection.pragma("fullfsync", durable)  # on macOS, where syncing else stops at the drive's cache
         connection.pragma("checkpoint_fullfsync", True)
         connection.pragma("user_version")  # the first look into it shows whether it can be used
+
+
+@contextmanager
+def closed_on_failure(connection: apsw.Connection) -> Iterator[apsw.Connection]:
+    """Close a database if the context raises, and leave it open otherwise."""
+    try:
+        yield connection
+    except BaseException:
+        connection.close()
+        raise
 
 
 def borrow(file: Path, name: Path) -> None:

@@ -24,7 +24,7 @@ from capsa.node.state.offloaded import OffloadedClaims
 from capsa.node.state.old_heads import OldHeads
 from capsa.node.state.proofs import RecentProofs
 from capsa.node.state.target_parts import TARGET_PARTS, TargetParts
-from capsa.stores.disk import Disk
+from capsa.stores.disk import Disk, closed_on_failure
 from capsa.stores.pins import Pins
 
 STATE_NAME = "state.db"
@@ -94,14 +94,13 @@ class State:
         if is_used and STATE_NAME not in disk.names(""):
             raise lost
         try:
-            connection = disk.database(STATE_NAME, durable=True)
-            if is_used and not connection.pragma("user_version"):
-                connection.close()
-                raise lost
-            pins = Pins(disk)
-            state = cls(connection, pins)
-            pins.pin_database(STATE_NAME)
-            return state
+            with closed_on_failure(disk.database(STATE_NAME, durable=True)) as connection:
+                if is_used and not connection.pragma("user_version"):
+                    raise lost
+                pins = Pins(disk)
+                state = cls(connection, pins)
+                pins.pin_database(STATE_NAME)
+                return state
         except (apsw.NotADBError, apsw.CorruptError):
             raise HomeError(
                 "This data directory is damaged: state.db cannot be read.", "Restore it from a backup."

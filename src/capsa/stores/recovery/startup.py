@@ -60,7 +60,7 @@ from capsa.core.store.segments import (
     encode_segment_header,
 )
 from capsa.errors import CapsaError, DiskError, FormatError, NoSpaceError, OverstrainedError
-from capsa.stores.disk import Disk, DiskFile, hint_of
+from capsa.stores.disk import Disk, DiskFile, closed_on_failure, hint_of
 from capsa.stores.index import Index, SegmentState
 from capsa.stores.log import OpenSegment, SegmentLog, segment_name, segment_numbers
 from capsa.stores.preallocation import FULL_ERRORS
@@ -88,13 +88,10 @@ Progress: TypeAlias = Callable[[int], None]
 
 def open_index(disk: Disk, name: str) -> Index:
     """The index, made anew if it is absent, damaged or of an older format; `HomeError` if a newer capsa wrote it."""
-    connection: apsw.Connection | None = None
     try:
-        connection = disk.database(name, durable=False)
-        return Index(connection)
+        with closed_on_failure(disk.database(name, durable=False)) as connection:
+            return Index(connection)
     except (*DAMAGES, FormatError):
-        if connection is not None:
-            connection.close()
         remove_index(disk, name)
         return Index(disk.database(name, durable=False))
 
