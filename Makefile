@@ -15,9 +15,10 @@ WORKERS = $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 PARALLEL = -n $(WORKERS) --dist worksteal
 
 # Each part of `make big` records its tests that have passed. With RESUME=1, it leaves these out.
+# A run with FLAGS, such as one that repeats a failed test, has its own journal and spares that of the whole run.
 RESUME =
 JOURNALS = .venv/passed-*.tsv
-JOURNAL = .venv/passed-$@.tsv
+JOURNAL = .venv/passed-$@$(if $(FLAGS),-with-flags).tsv
 FORGET = $(if $(filter 1 yes true,$(RESUME)),:,rm -f)
 
 # `make test-changed` looks at the changes since this commit, and follows so many imports from a changed module.

@@ -1,4 +1,4 @@
-"""`make test-costs`: list the folders, files and tests that took the most CPU time, by the journal of the last run."""
+"""`make test-costs`: list the folders, files and tests that took the most CPU time, by the journals of past runs."""
 
 from __future__ import annotations
 
@@ -29,4 +29,7 @@ def describe_costs(entries: Sequence[Entry]) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    print(*describe_costs([entry for path in sys.argv[1:] for entry in read_journal(Path(path))]), sep="\n")
+    passed = {entry.test: entry for path in sys.argv[1:] for entry in read_journal(Path(path))}
+    if not passed:
+        sys.exit("No test is recorded yet. Run 'make test-all' first.")
+    print("\n".join(describe_costs(list(passed.values()))))
