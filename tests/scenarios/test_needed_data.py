@@ -33,6 +33,7 @@ from capsa.api.snapshots.create import make_snapshot, snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.changes.detector import ChangeDetector
 from capsa.client.claim.signer import Block, keep_small
 from capsa.client.copies.replication import ask_replication, ask_summary
 from capsa.client.listings.patch import THUMBNAILS, lasting_batch, new_claim_in
@@ -138,6 +139,18 @@ def test_an_unreadable_snapshot_is_named_blocks_nothing_and_can_be_forgotten(amo
         assert (await net.at("ann", repair_copies, release_unneeded=True)).released
         assert (await net.health()).safety == "safe" and await net.held_by_ben() < 100_000
         await net.check_restores()
+
+
+@pytest.mark.parametrize("friend", ["full", full("asleep")])
+def test_files_that_wait_for_a_friend_are_not_compared_again_and_still_lack_copies(among, friend):
+    @among("ann ben", copies=1, capacity=300_000)
+    async def story(net):
+        net.write(thesis=800_000)
+        if friend == "asleep":
+            await net.switch_off("ben")
+        assert (await net.back_up()).exit_code == 4
+        with mock.patch.object(ChangeDetector, "detect", side_effect=AssertionError("A file was compared.")):
+            assert (await net.back_up()).exit_code == 4
 
 
 # --- one check before every automatic release

@@ -1,6 +1,6 @@
 """Store a batch of files in packs: read them, look up what is stored already, and pack and send the rest.
 
-One job reads and hashes a few hundred files, all cores compress their chunks, and one job encrypts these into packs.
+One job reads and hashes a few hundred files, all cores compress their chunks, and these are encrypted into packs.
 These steps take turns. Reading releases the interpreter's lock for each system call, so beside another step it would
 cost more in handovers of that lock than it gains. Only large files are read while they are packed.
 """
@@ -313,7 +313,7 @@ class _Batch:
     async def _pack_medium(self, files: Sequence[_Medium], group: asyncio.TaskGroup) -> None:
         by_packer = defaultdict[Packer, list[_Medium]](list)
         for file, has_twin in zip(files, await self._learn_kin([(one.task, one.opened) for one in files]), strict=True):
-            if has_twin and not file.opened.source.growing:
+            if has_twin and not file.opened.source.growing:  # a growing file would be read again, but is closed
                 resumed = replace(file.opened, source=ResumedSource(file.opened.source, file.data, ended=True))
                 await self._streams.acquire()
                 group.create_task(self._stream(file.task, resumed, ask=True))

@@ -54,7 +54,7 @@ EXPLANATION: Final = (
     "it was read, and is reported.\n\n"
     "--to names a target: a disk, a network share or an S3 bucket that receives a complete copy of all files of this "
     "computer (see 'capsa help target'). The backup fails if that target is not available. As long as the network has "
-    "no other node, an up-to-date target is enough for exit status 0.\n\n"
+    "no other node, an up-to-date target is enough for exit status 0, unless it shares a disk with your files.\n\n"
     "capsa refuses to back up a folder that has become empty or nearly empty, because its disk may not be mounted. If "
     "more than a tenth of the files, and more than twenty, were removed or changed, the previous snapshot is pinned: "
     "no keep rule forgets it until you run 'capsa acknowledge'. --acknowledge turns both safeguards off for one "
