@@ -84,12 +84,15 @@ def test_with_a_local_copy_full_objects_do_not_pass_through_the_spool(tell, writ
 
 
 @pytest.mark.full
-def test_blocks_wait_at_home_while_one_of_two_drives_is_away(tell):
+@pytest.mark.parametrize("is_noticed", [False, True])
+def test_blocks_wait_at_home_while_one_of_two_drives_is_away(tell, is_noticed):
     @tell
     async def story(ann):
         await ann.add(other := SimDrive(), "/media/other")
         await ann.update()
         ann.places.pull(other)
+        if is_noticed:
+            await ann.update()
         await ann.put(*"abc", size=SIZE, local_copy=False)
         await ann.update()
         ann.places.pull(ann.usb)

@@ -90,8 +90,9 @@ def test_files_that_lack_copies_are_not_compared_again_and_the_exit_code_stays_4
     compared.clear()
     write(ann.docs, {"a": "changed"})
     second = ann.backup("--local-copy", local_copy, code=4)
+    unchanged = ann.backup("--local-copy", local_copy, code=4)
     assert compared == {"docs/a"}
-    assert second["copies"] == first["copies"]
+    assert first["copies"] == second["copies"] == unchanged["copies"]
     if disk == "in the drawer":
         (ann.folder / "drawer").rename("usb")
     for _ in range(2):
