@@ -74,6 +74,8 @@ class Household:
         self.world, self.folder = world, folder
         self.circle = Circle(world, ["ann", *friends], copies=1)
         self.history = [Inventory({}, {})]
+        self.confirmed = set()
+        """The keys that a put has reported, even if it was killed afterwards."""
         self.usb = SimDrive()
         self._homes, self._days = {}, 0
         for name in self.circle.members:
@@ -115,7 +117,13 @@ class Household:
         jobs = [Job(key, partial(Content, data), len(data)) for key, data in files.items()]
         self.history.append(Inventory(self.now.files | files, self.now.snapshots))
         how = PutOptions(**{"new_version": True, "wait": False, **options})
-        stored = await self.at(at, lambda home: home.files().put(jobs, how))
+
+        async def put(home):
+            async for one in home.files().put(jobs, how):
+                self.confirmed.add(one.key)
+                yield one
+
+        stored = await self.at(at, put)
         assert not any(one.error for one in stored or ()), stored
         return stored
 

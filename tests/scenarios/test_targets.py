@@ -154,7 +154,9 @@ def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
             await ann.sync()
         came = await interruption.end()
         await ann.check(since=finished)
-        assert await ann.at("ann", take_inventory) == ann.now
+        # Blocks reach the drive before the catalog lists their files, so a put may be killed with nothing stored.
+        possible = [ann.now] if ann.confirmed & {"new", "newer"} else [finished, ann.now]
+        assert await ann.at("ann", take_inventory) in possible
         await ann.store({key: ann.now.files[key] for key in ("new", "newer")}, local_copy=False)
         await ann.update()
         assert (await ann.status()).size_bytes < LARGE
