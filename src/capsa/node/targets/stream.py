@@ -81,7 +81,7 @@ class TargetStream(Component):
         """Take blocks in place of the home's store, if every target is present; return whether they were taken."""
         async with self._lock:
             for site in self._usable_sites():
-                if not site.is_present:
+                if not (self.unsettled and site.is_present):  # a disk may have been swapped since the last batch
                     with suppress(CapsaError, TimeoutError):
                         async with self._guarding(site):
                             await site.locate()
