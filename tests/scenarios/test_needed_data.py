@@ -707,7 +707,10 @@ def test_the_next_backup_stores_a_lost_pack_again_and_repairs_earlier_snapshots(
 @pytest.mark.full
 @pytest.mark.parametrize("delay", [30, 1000], ids=["the search ends soon", "a member holds the search up"])
 def test_a_backup_just_after_a_revocation_waits_a_while_to_learn_which_files_are_lost(among, monkeypatch, delay):
+    is_searching = asyncio.Event()
+
     async def fetch_late(*arguments, **options):
+        is_searching.set()
         await asyncio.sleep(delay)
         async for part in fetch_parts(*arguments, **options):
             yield part
@@ -723,7 +726,8 @@ def test_a_backup_just_after_a_revocation_waits_a_while_to_learn_which_files_are
         await net.rot((await net.version("mailbox")).root)
         await net.at("ann", verify_copies, deep=True)
         await net.at("ann", revoke, net.node("laptop"), now=True)
-        await net.back_up()
+        await is_searching.wait()  # until then, the file still counts as lost
+        assert ((await net.back_up()).exit_code == 0) == (delay == 30)
         assert await net.can_read("ann", "docs/mailbox") == (delay == 30)
 
 
