@@ -176,7 +176,7 @@ def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
         f"{get} MB/s",
         idle,
     ]
-    [(ours, restics)] = re.findall(r"^\| tree, first backup: [^|]*\| ([\d.]+);[^|]*\| ([\d.]+);", text, re.MULTILINE)
+    [(ours, restics)] = re.findall(r"^\| … stored, MB \| ([\d.]+) \| ([\d.]+) \|", text, re.MULTILINE)
     more = float(ours) / float(restics) - 1
     assert f"{more:.0%} more storage than in restic" in (ROOT / "README.md").read_text("utf-8")
 
