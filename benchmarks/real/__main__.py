@@ -31,7 +31,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--before", type=Path, metavar="PROGRAM", help="an earlier capsa, to compare the rates of put and get with")
     add("--without-peers", action="store_true", help="leave out restic and Borg")
     add("--whole", action="store_true", help="tree: all of the source; growth: ten times more, too")
-    add("--trees", type=int, default=1, choices=range(1, 27), metavar="N", help="tree, target: so many copies (1)")
+    add("--trees", type=int, default=1, choices=range(1, 27), metavar="N", help="tree, target: use N copies (1)")
     add("--nights", type=int, default=365, help="year: how many (365)")
     add("--turns", type=int, default=3, help="runs that medians are taken of (3)")
     add("--scale", type=float, default=1.0, help="the share of the data to use; the goals are for all of it (1)")

@@ -269,7 +269,7 @@ def _nights_on_disk(what: str, source: Path, setup: Setup, bound: float) -> Iter
 
 
 def target(folder: Path, setup: Setup) -> Iterator[Row]:
-    """Back up the whole source tree to a target, without a local copy; with `trees`, so many different copies."""
+    """Back up `setup.trees` different copies of the whole source tree to a target, without a local copy."""
     unpacked, source = inputs.source_tree(setup.source, setup.cache), folder / "tree"
     for shift in range(setup.trees):
         inputs.copy_tree(unpacked, ("",), source / str(shift), setup.scale, shift)

@@ -8,7 +8,7 @@ from typing import Final
 
 _BUCKETS: Final = 16_384
 _NEWEST_MAX: Final = 16_384
-"""Up to so many hashes are in a plain set, which is several times as fast and takes a megabyte."""
+"""The number of recent hashes that are kept in a plain set. It is faster than the buckets, and takes a megabyte."""
 
 
 class HashSet:

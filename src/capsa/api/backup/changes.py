@@ -135,9 +135,10 @@ class FolderChanges:
         return await self._count_copies(scan, cached)
 
     async def _may_leave_for_targets(self, cached: CachedScan) -> bool:
-        """Whether unchanged files have local copies that were wanted until now, or that may no longer have to wait.
+        """Whether this backup may be able to drop the local copies of unchanged files.
 
-        They wait for every target. So that is when all are present, or when one has returned and lacks something.
+        That is so if the last backup kept them on purpose. Copies that wait until every target has them are tried again
+        when all targets are present, or when one that is present is out of date.
         """
         if not cached.has_waiting:
             return not cached.drops_local_copies

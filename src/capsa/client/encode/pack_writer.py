@@ -153,7 +153,7 @@ class _Batch:
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
         """Those of small files, by packer and digest."""
         self._always_cut_max = self._shape.chunk_size // 4 - 1
-        """Files of up to so many bytes are packed even if they do not shrink."""
+        """The size in bytes up to which a file is packed even if it cannot be compressed."""
         self._sampler = Compressor()
         self._sources: set[Source] = set()
         """Those that are open, unless a task of their own streams them."""

@@ -137,7 +137,7 @@ class Stored(Struct, frozen=True):
     is_counted: bool = True
     """Whether the home's node counts the copies of the version, and makes those that are missing."""
     is_origin_noted: bool = False
-    """Whether the home's journal knows where the file of this version was found."""
+    """Whether the origin of this version is already recorded in the home's journal."""
 
     @property
     def version(self) -> str:

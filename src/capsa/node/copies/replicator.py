@@ -167,7 +167,7 @@ class Replicator(Component):
         The part is in this store already. `run` makes the copies that are missing then. The blocks of claims in
         `elsewhere` need not be here: they are offloaded from the start.
         """
-        if not (self._members.others() or elsewhere):  # nobody could give a receipt
+        if not (self._members.others() or elsewhere):  # there is no other node to send to
             await self._on_disk(self._copies.expect, part, self._liveness.holders())
             self._asked[part.digest] = set()
             return [1] * len(part.items)
