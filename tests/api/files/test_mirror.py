@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
@@ -15,6 +16,7 @@ from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.create import create_home
 from capsa.api.keystore.unlock import unlock_with
+from capsa.client.commit.changes import ChangeSet
 from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import Job, PutOptions, ignore_progress
 from capsa.client.scan.mounts import Borders
@@ -188,3 +190,33 @@ async def test_a_folder_that_was_emptied_stays_as_an_empty_one(ann: HomeConnecti
     assert "photos/few" in await listed(ann)
     (photos / "few").rmdir()
     assert await put(ann, photos) == ["photos/few"]
+
+
+class KilledError(Exception):
+    """Stands for the death of the process: no handler of capsa catches it."""
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("change", ["content", "time"])
+@pytest.mark.parametrize("deaths", ["before", "after", "before before", "after before", "before after"])
+async def test_a_deleted_file_goes_even_if_its_last_put_died_at_the_commit(ann, photos, change, deaths):
+    publish = ChangeSet.publish
+
+    async def before(*_, **__):
+        raise KilledError
+
+    async def after(*arguments, **keywords):
+        await publish(*arguments, **keywords)
+        raise KilledError
+
+    await put(ann, photos)
+    for turn, death in enumerate(deaths.split(), 1):
+        if change == "content":
+            (photos / "1").write_text("changed" * turn)
+        os.utime(photos / "1", (turn * 1000, turn * 1000))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(ChangeSet, "publish", before if death == "before" else after)
+            with pytest.raises(KilledError):
+                await put(ann, photos)
+    (photos / "1").unlink()
+    assert await put(ann, photos) == ["photos/1"]

@@ -5,13 +5,14 @@ Anyone who can read the disk of a locked home can read it, so its content is has
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, TypeAlias, TypeVar
 
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.link import HomeLink
 from capsa.client.scan.jobs import Job
@@ -24,7 +25,7 @@ from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
 from capsa.core.messages import LIST_MAX
-from capsa.errors import ProtocolError
+from capsa.errors import NoSpaceError, ProtocolError
 from capsa.runtime import Entropy
 
 _PRIVATE: Final = b"private"
@@ -169,6 +170,26 @@ class Journal:
     async def note_origins(self, origins: Sequence[Origin]) -> None:
         """Remember where files were found, in place of what was known of these keys."""
         await self._remember(origins, self._origin_line)
+
+    async def note_coming_origins(self, origins: Sequence[Origin], earlier: Mapping[str, str]) -> set[str]:
+        """Note the origins of versions that are about to be committed; return the keys of those that were noted.
+
+        A backup removes a deleted file only if it knows the origin of the current version. The process may die on
+        either side of the commit, so both versions must be known. `earlier` has the ids of the current ones, by key.
+        Their origins move to the lines of restored files, which a backup consults as well.
+
+        A file whose current version came from another place is left out, since that origin holds until the commit.
+        """
+        current = [replace(one, version=earlier[one.key]) for one in origins if one.key in earlier]
+        found = await self.came_from(current)
+        from_here = found | await self.restored_to([one for one in current if one.key not in found])
+        coming = [one for one in origins if one.key in from_here or one.key not in earlier]
+        try:
+            await self.note_restored([one for one in current if one.key in found])
+            await self.note_origins(coming)
+        except NoSpaceError:  # the commit may still fit
+            return set()
+        return {one.key for one in coming}
 
     async def recall_folder(self, key: str, mark: bytes) -> bool:
         """Whether this is the mark that was remembered last for a folder."""

@@ -8,7 +8,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.bin.restorer import BinRestorer, PendingRestore
-from capsa.client.claim.journal import Journal, SeenFile
+from capsa.client.catalog.versions import version_id
+from capsa.client.claim.journal import Journal, Origin, SeenFile
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.link import HomeLink
@@ -18,6 +19,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root
 from capsa.core.files.tree import SealedPage
+from capsa.core.ids import ClaimId, format_id
 from capsa.runtime import Clock, Entropy, Lane, Workers
 
 
@@ -27,6 +29,8 @@ class MetadataChange(Struct, frozen=True):
     version: VersionEntry
     fingerprint: Fingerprint
     policy: StoragePolicy
+    place: str = ""
+    """Where the file was found, as in `Job`."""
 
 
 class MetadataUpdater:
@@ -80,6 +84,7 @@ class MetadataUpdater:
             )
             for one, page, claim in zip(known, pages, claims, strict=True)
         ]
+        await self._note_origins(known, claims)
         stored = {one.key: one for one in await self._restorer.finish(restoring) if one.error is None}
         await self._journal.remember(
             [
@@ -90,6 +95,14 @@ class MetadataUpdater:
         )
         redated = {one.version.key for one in known if one.fingerprint.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS)}
         return {key: replace(one, metadata_changed=True, redated=key in redated) for key, one in stored.items()}
+
+    async def _note_origins(self, changes: Sequence[MetadataChange], claims: Sequence[ClaimId]) -> None:
+        origins = [
+            Origin(one.version.key, format_id(claim), one.place)
+            for one, claim in zip(changes, claims, strict=True)
+            if one.place and not one.version.is_folder_metadata
+        ]
+        await self._journal.note_coming_origins(origins, {one.version.key: version_id(one.version) for one in changes})
 
     def _seal(self, changes: Sequence[MetadataChange], roots: Mapping[bytes, Root]) -> list[SealedPage]:
         pages = []

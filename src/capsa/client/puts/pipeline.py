@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
 
@@ -203,7 +202,9 @@ class PutPipeline:
     async def _store_metadata(self, plan: BatchPlan) -> list[Stored]:
         """Store new times, permissions and attributes; a file with missing blocks is sent again."""
         changes = [
-            MetadataChange(describe(one.version, one.job.attributes), one.metadata, self._rules.policy(one))
+            MetadataChange(
+                describe(one.version, one.job.attributes), one.metadata, self._rules.policy(one), one.job.place
+            )
             for one in plan.to_redate
             # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
             if one.version and one.metadata and (self._options.local_copy or one.version.blocks == 1)
@@ -276,7 +277,7 @@ class PutPipeline:
             return failed + [Stored(one.key, error=NoHolderError(one.key)) for one in drafts]
         try:
             await self._claim(drafts)
-            noted = await self._note_first_origins(jobs, drafts)
+            noted = await self._note_origins(jobs, drafts)
             added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
             seen = [SeenFile(one.key, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
             await self._catalog.journal.remember(seen)
@@ -286,18 +287,12 @@ class PutPipeline:
         await self._give_up([draft for draft, (stored, _) in added if isinstance(stored.error, NoHolderError)])
         return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
 
-    async def _note_first_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
-        """Note where new files were found, before the catalog lists them; return their keys.
-
-        A backup removes only files whose origin is known. If this process died after the commit, a file that is deleted
-        before the next backup would otherwise stay for ever.
-        """
-        places = {job.key: job.place for job, policy in jobs if policy.follows is None and not job.folder_metadata}
+    async def _note_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
+        """Note where files were found, before the catalog lists them; return the keys of those that were noted."""
+        places = {job.key: job.place for job, _ in jobs if not job.folder_metadata}
         origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
-        with suppress(NoSpaceError):  # the commit may still fit
-            await self._catalog.journal.note_origins(origins)
-            return {one.key for one in origins}
-        return set()
+        earlier = {job.key: version_id(policy.follows) for job, policy in jobs if policy.follows}
+        return await self._catalog.journal.note_coming_origins(origins, earlier)
 
     def _change_of(self, draft: Draft) -> Change:
         is_beside = draft.policy.beside == draft.entry.digest
