@@ -53,6 +53,8 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(873470, id="a recovery brings unneeded claims on a lost block"),
         pytest.param(873327, id="an old disk image learns of a file from a target that lacks its content"),
         pytest.param(880011, id="a running node misses one block in an emptied bucket"),
+        pytest.param(890114, id="a lost earlier version has the content of the current one"),
+        pytest.param(890150, id="another computer forgets a snapshot on a full target"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

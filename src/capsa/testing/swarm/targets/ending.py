@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import shutil
-from collections.abc import Awaitable, Callable, Set
+from collections.abc import Awaitable, Callable, Sequence, Set
 from contextlib import suppress
 from functools import partial
 from itertools import count
@@ -26,6 +26,7 @@ from capsa.api.schedule.resume import dismiss_backup
 from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.versions import version_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Outcome
@@ -79,6 +80,8 @@ class Ending:
             if not (alarm := await self._backup_alarm(home) or await self._alarm(home)):
                 break
             cast.tell(f"  alarm: {alarm}")
+            if rounds == 1 and await self._finish_full_updates(home):
+                continue
             if not (lack := await self._lack(home)) and not self._troubles.has_harmed:
                 violated(Invariant.NO_FALSE_ALARM, f"every target has everything, but {home} {alarm}")
             if rounds == _ROUNDS_MAX:
@@ -115,6 +118,20 @@ class Ending:
             await dismiss_backup(connection, paused.key)
         await confirm_changes(connection)
 
+    async def _finish_full_updates(self, home: str) -> bool:
+        """Run `target sync` at the other computers whose last update did not fit; return whether there are any.
+
+        Until then, the target lists the snapshots that they have forgotten, and these rightly count as missing.
+        """
+        has_updated = False
+        for other in (one for one in self._cast.living if one != home):
+            lines = await self._cast.command(Command(other), ask_targets)
+            if isinstance(lines, Sequence) and any("is full" in line.failure for line in lines):
+                for medium in self._shelf:
+                    self._shelf.plug(medium, other)
+                has_updated |= await self._owner.sync_targets(Command(other))
+        return has_updated
+
     async def _give_up_losses(self, home: str) -> None:
         """Repair; then remove the versions and forget the snapshots that cannot be read, if no target has them."""
         cast, how = self._cast, Command(home)
@@ -123,9 +140,13 @@ class Ending:
             await self._repair_at(other)  # among members, each computer repairs only its own store on a target
         await self._repair_at(home)
 
+        readable = set[object]()  # a version that differs only in its time looks the same in a recovery
+
         async def find_unreadable(connection: HomeConnection) -> list[VersionEntry]:
-            views = [view async for view in (await connection.contents()).scan("")]
-            return [one for view in views for one in view.versions if not await can_read(connection, one)]
+            versions = [one async for view in (await connection.contents()).scan("") for one in view.versions]
+            unreadable = [one for one in versions if not await can_read(connection, one)]
+            readable.update(file_of(one) for one in versions if one not in unreadable)
+            return unreadable
 
         if (outcome := await self._statements.run(how, find_unreadable)) is None:
             return
@@ -134,7 +155,7 @@ class Ending:
         for name, copies in sight.copies.items():
             for copy in copies if versions or damaged else ():
                 recovery = await self._recoveries.of(copy)
-                there = [one.key for one in versions if file_of(one) in recovery.files]
+                there = [one.key for one in versions if file_of(one) in recovery.files and file_of(one) not in readable]
                 if there := there + [f"snapshot {one[:8]}" for one in damaged if one in recovery.snapshots]:
                     violated(Invariant.NO_FALSE_ALARM, f"{home} has lost {there[0]}, which {name} has")
 
