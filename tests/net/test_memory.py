@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import tracemalloc
 import weakref
 
 import pytest
@@ -49,6 +50,17 @@ def test_buffers_make_room_when_messages_have_another_size(before: int, size: in
         lent.pop()[:4] = b"kept"
     lent += [memory.take(size) for _ in range(KEPT_SIZE_MAX // size)]
     assert {bytes(view[:4]) for view in lent} == {b"kept"}
+
+
+def test_idle_buffers_of_other_sizes_do_not_pile_up() -> None:
+    memory = BulkMemory()
+    tracemalloc.start()
+    try:
+        for size in range(MIB, 2 * MIB, MIB // 16):
+            memory.take(size)
+        assert tracemalloc.get_traced_memory()[0] < 6 * MIB
+    finally:
+        tracemalloc.stop()
 
 
 def test_more_than_is_kept_is_still_lent() -> None:

@@ -76,6 +76,21 @@ def test_a_pack_goes_with_its_last_claim_and_counts_once():
     assert store.index.bin_shares(NOW) == [(ALICE.public, 100, NOW)]
 
 
+def test_one_claim_of_its_owner_shows_that_a_pack_is_covered():
+    store = Store()
+    store.claim(range(MANY))
+    store.claim([MANY], others=[MANY], key=Ed25519Key(bytes(32)))
+
+    def covered():
+        return store.index.coverage.covered([PACK, OTHER], ALICE.public)
+
+    assert store.steps(covered) < MANY
+    store.release(range(MANY - 1))
+    assert covered() == {PACK}
+    store.release([MANY - 1])
+    assert covered() == set()
+
+
 def test_a_release_leaves_one_candidate_for_a_pack_and_so_does_its_return_from_the_bin():
     store = Store()
     store.claim(range(MANY))

@@ -15,6 +15,8 @@ KEPT_SIZE_MAX: Final = 24 * 1024 * 1024
 SIZE_MIN: Final = 256 * 1024
 SIZE_MAX: Final = 4 * 1024 * 1024
 """For smaller and larger messages, keeping memory does not pay."""
+_MISFITS_MAX: Final = 2
+"""The free buffers of other sizes that stay when a new one is needed."""
 _ROUNDING: Final = 64 * 1024
 _FREE_REFERENCES: Final = 2  # the list's, and that of the call that counts them
 
@@ -37,7 +39,8 @@ class BulkMemory:
                 misfits.append(index)
         buffer = bytearray(-(-size // _ROUNDING) * _ROUNDING)
         room = KEPT_SIZE_MAX - sum(map(len, self._kept))
-        while room < len(buffer) and misfits:  # puts and gets, slow lines and fast ones, have different sizes
+        # Puts and gets, slow lines and fast ones, have different sizes. Their idle buffers must not pile up.
+        while misfits and (room < len(buffer) or len(misfits) > _MISFITS_MAX):
             room += len(self._kept.pop(misfits.pop()))
         if room >= len(buffer):
             self._kept.append(buffer)

@@ -76,6 +76,10 @@ class Index(Queries):
                 connection.execute(SCHEMA)
                 connection.pragma("user_version", VERSION)
 
+    def limit_cache(self, size_kib: int) -> None:
+        """Keep at most this much of the index in memory."""
+        self._db.pragma("cache_size", -size_kib)
+
     @contextmanager
     def _transaction(self) -> Iterator[None]:
         """All or nothing of what is written; at the end what is derived from it follows."""

@@ -476,6 +476,10 @@ class SegmentStore:
         """Each of `blocks`, here or not, with each of an owner's claims on it that is not released."""
         return await self._read(self._reading.index.coverage.covering, blocks, owner)
 
+    async def covered(self, blocks: Sequence[BlockId], owner: OwnerId) -> set[BlockId]:
+        """Return those of `blocks`, here or not, on which an owner has a claim that is not released."""
+        return await self._read(self._reading.index.coverage.covered, blocks, owner)
+
     async def releases(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
         """Up to `limit` signed releases that end claims of an owner."""
         return await self._read(self._reading.releases, owner, claims, limit)

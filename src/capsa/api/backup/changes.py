@@ -28,6 +28,8 @@ from capsa.runtime import Lane
 
 _QUIET_WAITS_MAX: Final = 3
 """How often a run waits for its folder to be quiet, before it reads the folder as it is."""
+_CACHED_ENTRIES_MIN: Final = 8192
+"""Enough for the pages of a few batches of files."""
 _CACHED_ENTRIES_MAX: Final = 150_000
 """Enough for the leaves of about a thousand scattered files, in the catalog and in the last snapshot: 75 MB."""
 
@@ -81,6 +83,10 @@ class FolderChanges:
         self.findings.scan = scan
         if scan.is_incremental:  # each later stage reads the same leaves
             self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MAX
+        elif scan.changes is None and not self._connection.facts.serving:
+            # Each stage reads more leaves than fit, so none would be found again. A running node's servers may share
+            # the cache, and without such a node, this process needs its memory for the node's work as well.
+            self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MIN
 
     async def _read_cache(self) -> set[str]:
         """Read the cache, and return the keys that are doubtful by now. It stays unused if these are not known."""

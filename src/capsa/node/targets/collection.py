@@ -158,7 +158,7 @@ class TargetCollector(Component):
         """Return the blocks that no claim on this computer keeps. A newer claim may not have reached the target."""
         unneeded = list[BlockId]()
         for some in batched(blocks, LIST_MAX):
-            kept = {block for block, _ in await self._segments.covering(some, self._config.owner)}
+            kept = await self._segments.covered(some, self._config.owner)
             kept.update(await self._segments.retained(some))
             unneeded += (block for block in some if block not in kept)
         return unneeded
@@ -346,7 +346,7 @@ class TargetCollector(Component):
         for some in batched(blocks, LIST_MAX):
             relied_on = [block for block, targets in (await places.find(some)).items() if site.id in targets]
             await places.remove(site.id, relied_on)  # first: from now on, a put stores them again
-            again = {block for block, _ in await self._segments.covering(some, self._config.owner)}
+            again = await self._segments.covered(some, self._config.owner)
             await places.add(site.id, {one: len(await store.get(one)) for one in again.intersection(relied_on)})
             await store.discard([block for block in some if block not in again], as_of)
 

@@ -96,7 +96,7 @@ class LocalCopyEviction(Component):
                 there = [block for block in there if block not in damaged]
             await self._places.add(site.id, {block: sizes[block] for block in there})
             await self._drop(there)
-            needed = {block for block, _ in await self._segments.covering(list(sizes), self._config.owner)}
+            needed = await self._segments.covered(list(sizes), self._config.owner)
             await self._places.remove(NOWHERE, sizes.keys() - needed)
 
     async def _drop(self, blocks: Sequence[BlockId]) -> None:
@@ -185,7 +185,8 @@ class LocalCopyEviction(Component):
         after = b""
         while sizes := await self._places.only_on(target, after, LIST_MAX, doubted):
             after, missing = max(sizes), await self._segments.missing(list(sizes))
-            yield {block: sizes[block] for block, _ in await self._segments.covering(missing, self._config.owner)}
+            needed = await self._segments.covered(missing, self._config.owner)
+            yield {block: sizes[block] for block in missing if block in needed}
 
     async def size_only_on(self, target: str) -> int:
         """Return the needed bytes that are on a target, and neither here nor on another one."""

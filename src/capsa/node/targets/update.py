@@ -497,7 +497,7 @@ class TargetUpdater(Component):
     async def _repair(self, site: Site, store: TargetStore, progress: Progress) -> None:
         """Write those of the damaged and deleted blocks again that are still needed."""
         for damaged in batched(await store.damaged(), LIST_MAX):
-            needed = {block for block, _ in await self._segments.covering(damaged, self._config.owner)}
+            needed = await self._segments.covered(damaged, self._config.owner)
             needed.update(await self._segments.retained(damaged))
             lacking = await self._copy_blocks(store, dict.fromkeys(sorted(needed), NO_CLAIM), {}, progress)
             progress.repaired += len(needed) - len(lacking)

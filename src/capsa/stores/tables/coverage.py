@@ -24,6 +24,11 @@ SELECT blocks.id, claim FROM carray(?) AS asked CROSS JOIN blocks ON blocks.numb
     CROSS JOIN cover USING (number) CROSS JOIN items USING (item) CROSS JOIN owners USING (owner)
     WHERE released = 0 AND owners.id = ?
 """
+_COVERED: Final = """
+SELECT blocks.id FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = asked.value
+    WHERE EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item) CROSS JOIN owners USING (owner)
+                  WHERE cover.number = blocks.number AND released = 0 AND owners.id = ?)
+"""
 _RETAINED: Final = """
 SELECT blocks.id FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = asked.value WHERE segment <> 0
     AND EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
@@ -70,6 +75,11 @@ class Coverage:
         """Return each of `blocks`, here or not, with each of an owner's claims on it that is not released."""
         numbers = array("q", self._ids.find(blocks).values())
         return list(self._db.execute(_COVERING, (apsw.carray(numbers), owner))) if numbers else []
+
+    def covered(self, blocks: Sequence[BlockId], owner: OwnerId) -> set[BlockId]:
+        """Return the blocks that `covering` would, without listing their claims. A pack may have thousands."""
+        numbers = array("q", self._ids.find(blocks).values())
+        return {row[0] for row in self._db.execute(_COVERED, (apsw.carray(numbers), owner))} if numbers else set()
 
     def retained(self, blocks: Sequence[BlockId], now: float) -> list[BlockId]:
         """Return those of `blocks` that are here and that a claim retains at Unix time `now`, released or not."""

@@ -33,6 +33,8 @@ from capsa.stores.segments import SegmentStore
 
 _RESERVE_SIZE: Final = 64 * 1024
 """The home's own store has a reserve already."""
+_INDEX_CACHE_KIB: Final = 4096
+"""Less than the home's store has, because a process may have a store open for each target and computer."""
 _NO_BUDGET: Final = Budget(2**62, 2**62)
 """Nothing is read or rewritten unasked, except to free space."""
 
@@ -151,7 +153,9 @@ class TargetStore(BucketStore):
 
     def _open_store(self, index_name: str) -> Index:
         now = int(self._clock.now()) if self._doubted_at is None else self._doubted_at
-        return open_store(self._disk, index_name, self._segments, self._log, self._segment_size, now=now)
+        index = open_store(self._disk, index_name, self._segments, self._log, self._segment_size, now=now)
+        index.limit_cache(_INDEX_CACHE_KIB)
+        return index
 
     async def open(self) -> None:
         await super().open()

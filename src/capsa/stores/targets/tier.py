@@ -210,7 +210,7 @@ class TargetTier(StoreWrapper):
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         here = set(await self._segments.claimed(blocks))
         if on_targets := await self._find([block for block in blocks if block not in here]):
-            here.update(block for block, _ in await self._segments.covering(list(on_targets), self._owner))
+            here |= await self._segments.covered(list(on_targets), self._owner)
         return [block for block in blocks if block in here]
 
     async def only_on_targets(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[str]]:
