@@ -10,7 +10,7 @@ from types import FrameType
 
 _INTERRUPTED = 130  # as `capsa.faces.cli.exits` has it, which is not there yet
 _OPEN_FILES_MIN = 1024  # as `capsa.core.health.diagnosis.machine` has it
-_OBJECTS_BETWEEN_COLLECTIONS = 10_000
+_OBJECTS_BETWEEN_COLLECTIONS = 50_000
 """With Python's 700, the garbage collector looks at the records of each batch of files many times."""
 
 

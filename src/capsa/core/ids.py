@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+from functools import cache
 from typing import Final, NewType, TypeAlias
 
 from blake3 import blake3
@@ -29,24 +30,21 @@ ClaimId = NewType("ClaimId", bytes)
 
 ID_SIZE = 32
 CLAIM_ID_SIZE = 16
-_DIGITS: Final = 128
-_SPREAD_SIZE: Final = _DIGITS * 5 // 8
+_SPREAD_SIZE_MAX: Final = 80
 _BASE32: Final = b"abcdefghijklmnopqrstuvwxyz234567".ljust(256, b"?")
 _CID_PREFIX = bytes((0x01, 0x55, 0x1E, 0x20))  # version 1, raw codec, blake3 multihash, 32 bytes
 
 
-def _spreading() -> list[tuple[int, int]]:
+@cache
+def _spreading(digits: int) -> list[tuple[int, int]]:
     """Return for each halving of the runs of digits a mask of every run's right half, and the shift of the left one."""
     steps = []
-    half = _DIGITS // 2
+    half = 1 << (digits - 1).bit_length() >> 1
     while half:
         right = (1 << 5 * half) - 1
-        steps.append((sum(right << start for start in range(0, 8 * _DIGITS, 16 * half)), 3 * half))
+        steps.append((sum(right << start for start in range(0, 8 * digits, 16 * half)), 3 * half))
         half //= 2
     return steps
-
-
-_SPREADING: Final = _spreading()
 
 
 def block_id(block: Buffer) -> BlockId:
@@ -61,13 +59,14 @@ def to_base32(data: bytes) -> str:
     a byte of its own, by halves, quarters and so on of all digits at once. The standard library goes byte by byte and
     takes four times as long.
     """
-    if len(data) > _SPREAD_SIZE:
+    if len(data) > _SPREAD_SIZE_MAX:
         return base64.b32encode(data).decode("ascii").rstrip("=").lower()
-    number = int.from_bytes(data) << 8 * (_SPREAD_SIZE - len(data))
-    for lower, shift in _SPREADING:
+    digits = (8 * len(data) + 4) // 5
+    number = int.from_bytes(data) << 5 * digits - 8 * len(data)
+    for lower, shift in _spreading(digits):
         right = number & lower
         number = (number ^ right) << shift | right
-    return number.to_bytes(_DIGITS).translate(_BASE32)[: (8 * len(data) + 4) // 5].decode()
+    return number.to_bytes(digits).translate(_BASE32).decode()
 
 
 def from_base32(text: str) -> bytes:

@@ -325,7 +325,8 @@ async def recovering(
                     "No member that answers knows the owner of these recovery words as a member.",
                     "Check that the words and the card belong together, then ask the network's founder.",
                 )
-            recovered = await recover_catalogs(connection.link, connection.owner()) if facts.admitted else None
+            pages = connection.catalog.pages
+            recovered = await recover_catalogs(connection.link, connection.owner(), pages) if facts.admitted else None
             if recovered is None or not (recovered.answered or source):
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",

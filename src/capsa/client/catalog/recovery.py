@@ -46,18 +46,18 @@ class Recovered(Struct, frozen=True):
     """The names of the owner's other computers that did not."""
 
 
-async def recover(link: HomeLink, owner: Owner) -> Recovered:
+async def recover(link: HomeLink, owner: Owner, pages: LastingPages | None = None) -> Recovered:
     """Ask all members that can be reached, and read the newest catalogs, or the ones before if these are unavailable.
 
     A repeat asks again, and may find more. This home's own catalog is never read from an earlier head, since its next
-    entries would be built on that.
+    entries would be built on that. The `pages` that are read stay cached for the caller.
     """
     heard = await link.ask(HearAll(), HeardAll)
     lines, last = list(heard.heads), heard.last
     while last:
         more = await link.ask(HearAll(last), HeardAll)
         lines, last = lines + list(more.heads), more.last
-    pages = LastingPages()
+    pages = pages or LastingPages()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
     lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()

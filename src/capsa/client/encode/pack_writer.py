@@ -22,7 +22,7 @@ from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.outbox import Outbox, PackClaim
 from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
 from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
-from capsa.client.encode.sender import SENT_AT_ONCE, Draft, FileFailedError, Opened, Sender, Task, in_batches
+from capsa.client.encode.sender import Draft, FileFailedError, Opened, Sender, Task, in_batches
 from capsa.client.encode.shedder import Shedder
 from capsa.client.files.media import HEAD_SIZE
 from capsa.client.scan.jobs import Progress, PutOptions, Stored
@@ -43,6 +43,8 @@ _INLINE_SIZE_MAX: Final = 4096
 """Longer content is a chunk beside its root page: a copy of the file under another name or time shares it."""
 _READ_TOGETHER: Final = 4 * 1024 * 1024
 """The bytes of the files that one job reads."""
+_STREAMS_AT_ONCE: Final = 6
+"""The unpacked files that are under way at once. Photos have few blocks, so several of them can share each sync."""
 _HOLES_TOGETHER: Final = 128
 """Chunks of zeros in one portion. They are neither read nor cut."""
 _MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")
@@ -157,7 +159,7 @@ class _Batch:
         self._sampler = Compressor()
         self._sources: set[Source] = set()
         """Those that are open, unless a task of their own streams them."""
-        self._streams = asyncio.Semaphore(SENT_AT_ONCE)
+        self._streams = asyncio.Semaphore(_STREAMS_AT_ONCE)
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
