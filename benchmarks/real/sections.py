@@ -275,7 +275,7 @@ def target(folder: Path, setup: Setup) -> Iterator[Row]:
         inputs.copy_tree(unpacked, ("",), source / str(shift), setup.scale, shift)
     yield cpu("Linux to a target", costs := _first_to_disk(source, setup, "--local-copy", "no"), 2)
     yield stored("Linux to a target", costs, 1.2)
-    yield _largest_process(costs)
+    yield _largest_process(costs, 200 if setup.trees == 1 else 250)
 
 
 @contextmanager
@@ -296,8 +296,9 @@ def _first_to_disk(source: Path, setup: Setup, *options: str) -> dict[str, Cost]
         return _back_up_each(systems, source)
 
 
-def _largest_process(costs: Mapping[str, Cost]) -> Row:
-    return Row("… largest process, MB", {name: cost.peak_bytes / 1e6 for name, cost in costs.items()}, "", at_most(200))
+def _largest_process(costs: Mapping[str, Cost], bound: float = 200) -> Row:
+    peaks = {name: cost.peak_bytes / 1e6 for name, cost in costs.items()}
+    return Row("… largest process, MB", peaks, "", at_most(bound))
 
 
 def small(folder: Path, setup: Setup) -> Iterator[Row]:

@@ -16,6 +16,7 @@ from typing import Any
 from benchmarks.network import HOLDERS, IDLE_SECONDS, founder, meet, members, new_device
 from benchmarks.peers.tools import Package, Program, clean_environment, from_conda_forge
 from benchmarks.processes import FailedError, Finished, Home, Node, Place, run
+from capsa.core.targets.layout import RESERVE
 
 
 def _from_the_system(requirement: str, folder: Path) -> None:
@@ -59,6 +60,8 @@ def usage(folder: Path) -> Counter[str]:
             with closing(sqlite3.connect(f"{path.as_uri()}?mode=ro", uri=True)) as database:
                 [pages], [size] = (database.execute(f"PRAGMA page_{name}").fetchone() for name in ("count", "size"))
             parts["index" if path.stem == "index" else "other"] += pages * size
+        elif path.parent.name == RESERVE:
+            parts["reserve"] += _allocated(path)
         else:
             parts["segments" if path.suffix == ".segment" else "other"] += _allocated(path)
     return parts
