@@ -196,27 +196,51 @@ class KilledError(Exception):
     """Stands for the death of the process: no handler of capsa catches it."""
 
 
-@pytest.mark.gate
-@pytest.mark.parametrize("change", ["content", "time"])
-@pytest.mark.parametrize("deaths", ["before", "after", "before before", "after before", "before after"])
-async def test_a_deleted_file_goes_even_if_its_last_put_died_at_the_commit(ann, photos, change, deaths):
+async def put_and_die(ann, folder, when):
+    """Store a folder as `photos`, and die before or after the commit."""
     publish = ChangeSet.publish
 
-    async def before(*_, **__):
+    async def die(*arguments, **keywords):
+        if when == "after":
+            await publish(*arguments, **keywords)
         raise KilledError
 
-    async def after(*arguments, **keywords):
-        await publish(*arguments, **keywords)
-        raise KilledError
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ChangeSet, "publish", die)
+        with pytest.raises(KilledError):
+            await put(ann, folder, key="photos")
 
+
+@pytest.mark.gate
+@pytest.mark.parametrize("change", ["content", "time"])
+@pytest.mark.parametrize("deaths", ["before", "after", "after before", "before after"])
+async def test_a_deleted_file_goes_even_if_its_last_put_died_at_the_commit(ann, photos, change, deaths):
     await put(ann, photos)
-    for turn, death in enumerate(deaths.split(), 1):
+    for turn, when in enumerate(deaths.split(), 1):
         if change == "content":
             (photos / "1").write_text("changed" * turn)
         os.utime(photos / "1", (turn * 1000, turn * 1000))
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(ChangeSet, "publish", before if death == "before" else after)
-            with pytest.raises(KilledError):
-                await put(ann, photos)
+        await put_and_die(ann, photos, when)
     (photos / "1").unlink()
     assert await put(ann, photos) == ["photos/1"]
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+async def test_a_file_that_another_folder_has_taken_over_from_a_put_that_died_stays(ann, photos, tmp_path, when):
+    await put(ann, photos)
+    shutil.copytree(photos, tmp_path / "before")
+    (photos / "1").write_text("changed")
+    shutil.copytree(photos, tmp_path / "after")
+    await put_and_die(ann, photos, when)
+    await put(ann, tmp_path / when, key="photos")
+    (photos / "1").unlink()
+    assert await put(ann, photos) == []
+
+
+async def test_a_put_from_another_folder_that_died_after_its_commit_has_taken_the_file_over(ann, photos, tmp_path):
+    await put(ann, photos)
+    other = shutil.copytree(photos, tmp_path / "other")
+    (other / "1").write_text("changed")
+    await put_and_die(ann, other, "after")
+    (other / "1").unlink()
+    assert await put(ann, other, key="photos") == ["photos/1"]

@@ -84,8 +84,8 @@ class FolderChanges:
         if scan.is_incremental:  # each later stage reads the same leaves
             self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MAX
         elif scan.changes is None and not self._connection.facts.serving:
-            # Each stage reads more leaves than fit, so none would be found again. A running node's servers may share
-            # the cache, and without such a node, this process needs its memory for the node's work as well.
+            # Each stage reads more leaves than fit, so none would be found again. The cache keeps its size beside a
+            # running node, because that node's servers may share it.
             self._connection.catalog.pages.items_max = _CACHED_ENTRIES_MIN
 
     async def _read_cache(self) -> set[str]:

@@ -50,7 +50,7 @@ async def recover(link: HomeLink, owner: Owner, pages: LastingPages | None = Non
     """Ask all members that can be reached, and read the newest catalogs, or the ones before if these are unavailable.
 
     A repeat asks again, and may find more. This home's own catalog is never read from an earlier head, since its next
-    entries would be built on that. The `pages` that are read stay cached for the caller.
+    entries would be built on that. What is read stays in the cache `pages`, if the caller gives one.
     """
     heard = await link.ask(HearAll(), HeardAll)
     lines, last = list(heard.heads), heard.last

@@ -32,6 +32,8 @@ _PRIVATE: Final = b"private"
 _RETURNING: Final = b"returning"
 _ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
 """Follows a key, which has no zero byte, in the name of the line that says where its file was found."""
+_ANNOUNCED_MARK: Final = length_prefixed(b"", b"announced origin")
+"""The same for the line that says where its next version was found."""
 _PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
 """The same for the line that says that its version is private."""
 _FOLDER_MARK: Final = length_prefixed(b"", b"folder")
@@ -170,26 +172,33 @@ class Journal:
     async def note_origins(self, origins: Sequence[Origin]) -> None:
         """Remember where files were found, in place of what was known of these keys."""
         await self._remember(origins, self._origin_line)
+        await self._forget(origins, self._announced_line)
 
-    async def note_coming_origins(self, origins: Sequence[Origin], earlier: Mapping[str, str]) -> set[str]:
-        """Note the origins of versions that are about to be committed; return the keys of those that were noted.
+    async def announce_origins(self, origins: Sequence[Origin], current: Mapping[str, str]) -> set[str]:
+        """Remember the origins of versions that are about to be committed, unless the disk is full.
 
         A backup removes a deleted file only if it knows the origin of the current version. The process may die on
-        either side of the commit, so both versions must be known. `earlier` has the ids of the current ones, by key.
-        Their origins move to the lines of restored files, which a backup consults as well.
+        either side of the commit, so the new origin gets a line of its own until `note_origins` confirms it.
 
-        A file whose current version came from another place is left out, since that origin holds until the commit.
+        `current` has the id of the current version of each key that has one. The other keys have no origin to lose,
+        and need no confirmation. They are returned.
         """
-        current = [replace(one, version=earlier[one.key]) for one in origins if one.key in earlier]
-        found = await self.came_from(current)
-        from_here = found | await self.restored_to([one for one in current if one.key not in found])
-        coming = [one for one in origins if one.key in from_here or one.key not in earlier]
+        new, changed = (
+            [one for one in origins if one.key not in current],
+            [one for one in origins if one.key in current],
+        )
+        earlier = [replace(one, version=current[one.key]) for one in changed]
+        unconfirmed = await self.announced_from(earlier)  # the last put died after its commit
         try:
-            await self.note_restored([one for one in current if one.key in found])
-            await self.note_origins(coming)
+            await self._remember(new + [one for one in earlier if one.key in unconfirmed], self._origin_line)
+            await self._remember(changed, self._announced_line)
         except NoSpaceError:  # the commit may still fit
             return set()
-        return {one.key for one in coming}
+        return {one.key for one in new}
+
+    async def announced_from(self, origins: Sequence[Origin]) -> set[str]:
+        """Return the keys of those whose versions were announced from these very places, and never confirmed."""
+        return await self._recall(origins, self._announced_line)
 
     async def recall_folder(self, key: str, mark: bytes) -> bool:
         """Whether this is the mark that was remembered last for a folder."""
@@ -205,13 +214,15 @@ class Journal:
 
     async def forget_origins(self, origins: Sequence[Origin]) -> None:
         """Forget that files were found at these places, or restored to them."""
-        found = await self.came_from(origins)
-        await self._link.ask(ForgetFiles(tuple(self._restored_line(one)[0] for one in origins)), Done)
-        await self._link.ask(ForgetFiles(tuple(self._origin_line(one)[0] for one in origins if one.key in found)), Done)
+        await self._forget(origins, self._restored_line)
+        for line_of in (self._origin_line, self._announced_line):
+            found = await self._recall(origins, line_of)
+            await self._forget([one for one in origins if one.key in found], line_of)
 
     async def forget(self, keys: Sequence[str]) -> None:
         """Forget all that is remembered of the files of these keys."""
-        names = [self._hash(key.encode() + mark) for key in keys for mark in (b"", _ORIGIN_MARK, _PRIVATE_MARK)]
+        marks = b"", _ORIGIN_MARK, _ANNOUNCED_MARK, _PRIVATE_MARK
+        names = [self._hash(key.encode() + mark) for key in keys for mark in marks]
         for some in batched(names, LIST_MAX):
             await self._link.ask(ForgetFiles(tuple(some)), Done)
 
@@ -225,6 +236,10 @@ class Journal:
         if facts:
             await self._link.ask(Remember(*zip(*map(line_of, facts), strict=True)), Done)
 
+    async def _forget(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> None:
+        if facts:
+            await self._link.ask(ForgetFiles(tuple(name for name, _ in map(line_of, facts))), Done)
+
     def _seen_line(self, seen: SeenFile) -> _Line:
         key, found = seen.key.encode(), seen.fingerprint
         numbers = (found.size, found.mtime_ns, found.inode, found.device, found.ctime_ns)
@@ -235,9 +250,12 @@ class Journal:
         name = self._hash(version.key.encode() + _PRIVATE_MARK)
         return name, self._hash(name + version.claim)
 
-    def _origin_line(self, origin: Origin) -> _Line:
-        name = self._hash(origin.key.encode() + _ORIGIN_MARK)
+    def _origin_line(self, origin: Origin, mark: bytes = _ORIGIN_MARK) -> _Line:
+        name = self._hash(origin.key.encode() + mark)
         return name, self._hash(name + f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape"))
+
+    def _announced_line(self, origin: Origin) -> _Line:
+        return self._origin_line(origin, _ANNOUNCED_MARK)
 
     def _restored_line(self, origin: Origin) -> _Line:
         name, fact = self._origin_line(origin)

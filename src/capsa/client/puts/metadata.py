@@ -84,7 +84,7 @@ class MetadataUpdater:
             )
             for one, page, claim in zip(known, pages, claims, strict=True)
         ]
-        await self._note_origins(known, claims)
+        await self._announce_origins(known, claims)
         stored = {one.key: one for one in await self._restorer.finish(restoring) if one.error is None}
         await self._journal.remember(
             [
@@ -96,13 +96,13 @@ class MetadataUpdater:
         redated = {one.version.key for one in known if one.fingerprint.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS)}
         return {key: replace(one, metadata_changed=True, redated=key in redated) for key, one in stored.items()}
 
-    async def _note_origins(self, changes: Sequence[MetadataChange], claims: Sequence[ClaimId]) -> None:
+    async def _announce_origins(self, changes: Sequence[MetadataChange], claims: Sequence[ClaimId]) -> None:
         origins = [
             Origin(one.version.key, format_id(claim), one.place)
             for one, claim in zip(changes, claims, strict=True)
             if one.place and not one.version.is_folder_metadata
         ]
-        await self._journal.note_coming_origins(origins, {one.version.key: version_id(one.version) for one in changes})
+        await self._journal.announce_origins(origins, {one.version.key: version_id(one.version) for one in changes})
 
     def _seal(self, changes: Sequence[MetadataChange], roots: Mapping[bytes, Root]) -> list[SealedPage]:
         pages = []

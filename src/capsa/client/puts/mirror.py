@@ -247,9 +247,11 @@ class FolderMirror:
             for place in self.folder.with_former(last)
             for one in self._placed(view)
         )
-        found = set[str]()
+        found, journal = set[str](), self._files.journal
         for some in batched(origins, LIST_MAX):
-            found |= await self._files.journal.came_from(some) | await self._files.journal.restored_to(some)
+            found |= (
+                await journal.came_from(some) | await journal.announced_from(some) | await journal.restored_to(some)
+            )
         own = {view.key for view in views if all(writer_of(one, view.removals) in self._own for one in view.versions)}
         gone, retained, staying, now = [], [], {}, self._files.clock.now()
         for view, _ in missing:

@@ -277,7 +277,7 @@ class PutPipeline:
             return failed + [Stored(one.key, error=NoHolderError(one.key)) for one in drafts]
         try:
             await self._claim(drafts)
-            noted = await self._note_origins(jobs, drafts)
+            noted = await self._announce_origins(jobs, drafts)
             added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
             seen = [SeenFile(one.key, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
             await self._catalog.journal.remember(seen)
@@ -287,12 +287,12 @@ class PutPipeline:
         await self._give_up([draft for draft, (stored, _) in added if isinstance(stored.error, NoHolderError)])
         return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
 
-    async def _note_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
-        """Note where files were found, before the catalog lists them; return the keys of those that were noted."""
+    async def _announce_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
+        """Note where files were found, before the catalog lists them; return the keys that need no further note."""
         places = {job.key: job.place for job, _ in jobs if not job.folder_metadata}
         origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
-        earlier = {job.key: version_id(policy.follows) for job, policy in jobs if policy.follows}
-        return await self._catalog.journal.note_coming_origins(origins, earlier)
+        current = {job.key: version_id(policy.follows) for job, policy in jobs if policy.follows}
+        return await self._catalog.journal.announce_origins(origins, current)
 
     def _change_of(self, draft: Draft) -> Change:
         is_beside = draft.policy.beside == draft.entry.digest

@@ -47,6 +47,7 @@ from capsa.testing.swarm.years.sentences import named_targets
 _ROUNDS_MAX: Final = 3
 """How often the owner follows the advice. The advice of one command may only appear after that of another."""
 _CLEARANCE_RUNS_MAX: Final = 6
+_UNVERIFIED: Final = "fails to verify"
 
 
 class Ending:
@@ -76,12 +77,12 @@ class Ending:
         home = cast.living[-1]
         for rounds in count(1):
             cast.tell(f"{home} follows the advice")
-            await self._follow_advice(home)
-            if not (alarm := await self._backup_alarm(home) or await self._alarm(home)):
+            alarm = await self._alarm_after_advice(home)
+            if alarm.startswith(_UNVERIFIED) and await self._finish_full_updates(home):
+                alarm = await self._alarm_after_advice(home)
+            if not alarm:
                 break
             cast.tell(f"  alarm: {alarm}")
-            if rounds == 1 and await self._finish_full_updates(home):
-                continue
             if not (lack := await self._lack(home)) and not self._troubles.has_harmed:
                 violated(Invariant.NO_FALSE_ALARM, f"every target has everything, but {home} {alarm}")
             if rounds == _ROUNDS_MAX:
@@ -92,6 +93,10 @@ class Ending:
             await self._check_space_returns(home)
 
     # --- the advice
+
+    async def _alarm_after_advice(self, home: str) -> str:
+        await self._follow_advice(home)
+        return await self._backup_alarm(home) or await self._alarm(home)
 
     async def _follow_advice(self, home: str) -> None:
         """Plug in and add all targets, revoke what is lost, verify, and accept the changes."""
@@ -121,7 +126,8 @@ class Ending:
     async def _finish_full_updates(self, home: str) -> bool:
         """Run `target sync` at the other computers whose last update did not fit; return whether there are any.
 
-        Until then, the target lists the snapshots that they have forgotten, and these rightly count as missing.
+        Until then, the target lists the snapshots that they have forgotten, and `verify` names the files that only
+        these snapshots have.
         """
         has_updated = False
         for other in (one for one in self._cast.living if one != home):
@@ -129,7 +135,8 @@ class Ending:
             if isinstance(lines, Sequence) and any("is full" in line.failure for line in lines):
                 for medium in self._shelf:
                     self._shelf.plug(medium, other)
-                has_updated |= await self._owner.sync_targets(Command(other))
+                await self._owner.sync_targets(Command(other))
+                has_updated = True
         return has_updated
 
     async def _give_up_losses(self, home: str) -> None:
@@ -155,7 +162,8 @@ class Ending:
         for name, copies in sight.copies.items():
             for copy in copies if versions or damaged else ():
                 recovery = await self._recoveries.of(copy)
-                there = [one.key for one in versions if file_of(one) in recovery.files and file_of(one) not in readable]
+                found = ((one, recovery.files[file_of(one)]) for one in versions if file_of(one) in recovery.files)
+                there = [one.key for one, same in found if same.id == one.id or file_of(one) not in readable]
                 if there := there + [f"snapshot {one[:8]}" for one in damaged if one in recovery.snapshots]:
                     violated(Invariant.NO_FALSE_ALARM, f"{home} has lost {there[0]}, which {name} has")
 
@@ -224,7 +232,7 @@ class Ending:
         """Run `verify` and a drill. An earlier drill that failed is reported until one has passed."""
         owner, how = self._owner, Command(home)
         if (report := await owner.run_verify(how, deep=False)) is None or not is_all_verified(report):
-            return f"fails to verify: {report and report.verification!r}"
+            return f"{_UNVERIFIED}: {report and report.verification!r}"
         if (drill := await owner.run_drill(how)) is None or drill.outcome is not Outcome.PASSED:
             return f"fails a drill: {drill!r}"
         return ""
