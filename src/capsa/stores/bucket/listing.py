@@ -168,8 +168,12 @@ def add_found(context: BucketContext, found: Sequence[Found]) -> None:
 
 
 def sector_cuts(name: ObjectName) -> list[int]:
-    """Return the offsets that divide an object into sectors, for reading it while its records are unknown."""
-    return [*range(0, name.size, _SECTOR_SIZE), name.size]
+    """Return the offsets that divide an object into sectors, for reading it while its records are unknown.
+
+    The segment and its summary are read apart. In a small object, one failed read would otherwise hide both copies of
+    a record.
+    """
+    return sorted({*range(0, name.size, _SECTOR_SIZE), name.segment_size, name.size})
 
 
 def find_records(name: ObjectName, data: bytes) -> tuple[list[Record], set[int]]:
