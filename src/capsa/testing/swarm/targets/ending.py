@@ -78,7 +78,7 @@ class Ending:
         for rounds in count(1):
             cast.tell(f"{home} follows the advice")
             alarm = await self._alarm_after_advice(home)
-            if alarm.startswith(_UNVERIFIED) and await self._finish_full_updates(home):
+            if await self._remove_cause_elsewhere(home, alarm):
                 alarm = await self._alarm_after_advice(home)
             if not alarm:
                 break
@@ -122,6 +122,17 @@ class Ending:
         for paused in (one for one in (await list_backups(connection)).folders if one.state == "paused"):
             await dismiss_backup(connection, paused.key)
         await confirm_changes(connection)
+
+    async def _remove_cause_elsewhere(self, home: str, alarm: str) -> bool:
+        """Deal with another computer that an alarm is right about; return whether there is one."""
+        cast = self._cast
+        if alarm.startswith(_UNVERIFIED):
+            return await self._finish_full_updates(home)
+        # A computer whose recovery failed may have joined the network before it was abandoned.
+        awaited = [one for one in sorted(cast.lost & cast.recovering) if one in alarm and "not listed them" in alarm]
+        for abandoned in awaited:
+            await self._troubles.revoke(home, abandoned)
+        return bool(awaited)
 
     async def _finish_full_updates(self, home: str) -> bool:
         """Run `target sync` at the other computers whose last update did not fit; return whether there are any.
