@@ -433,6 +433,8 @@ class PartHolders(Message, frozen=True, array_like=True):
 
     code = 69
     reports: Annotated[tuple[PartReport | None, ...], Meta(max_length=SUMMED_MAX)]
+    empty_catalog: Annotated[bytes, Meta(max_length=32)] = b""
+    """The `Marks.heads` of the node's last count, if that found neither files nor snapshots."""
 
 
 class GetKeptSize(Message, frozen=True, array_like=True):

@@ -141,7 +141,7 @@ class PeerHandlers(Component):
             GetOldHeads: self._get_old_heads,
             GetSums: replication.sums.tell,
             GetPartSums: replication.sums.tell_parts,
-            GetPartHolders: replication.census.tell_holders,
+            GetPartHolders: replication.last_count.tell_holders,
             GetSecrets: peers.secret_exchange.tell,
             TakeSecret: peers.secret_exchange.take,
             ComparePublications: peers.publications.compare,

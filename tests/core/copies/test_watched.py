@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec import msgpack
 
 from capsa.core.copies.grades import count_other
 from capsa.core.copies.holder_status import ClaimRange, HolderStatus
@@ -18,7 +19,9 @@ HOME, HOLDER, OTHER = (bytes([number]) * 32 for number in range(3))
 def test_a_report_is_frozen_and_bounded():
     claims = [ClaimRange(b"a", 0, 8, 1), ClaimRange(b"b", 8, 1, 1, offloaded=True)]
     report = WatchedPart.at_home(HOME, claims, {HOLDER: 0x103}).report([HOLDER, OTHER])
-    assert encode(PartHolders((report, None))).hex() == "91929492c4020301c400c4020001c400c3c0"
+    without_last_field = bytes.fromhex("91929492c4020301c400c4020001c400c3c0")
+    assert msgpack.decode(without_last_field, type=PartHolders) == PartHolders((report, None))
+    assert encode(PartHolders((report, None), b"\7")).hex() == "92929492c4020301c400c4020001c400c3c0c40107"
     with pytest.raises(FormatError):
         decode(PartReport, encode(PartReport((bytes(129),))), size_max=1000)
 

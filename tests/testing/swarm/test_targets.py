@@ -57,6 +57,7 @@ def test_a_seed_is_the_same_each_time(seed):
         pytest.param(890150, id="another computer forgets a snapshot on a full target"),
         pytest.param(891243, id="the summary of an object begins in its first sector, and is unreadable"),
         pytest.param(891439, id="a computer joins the network, and is abandoned when its recovery fails"),
+        pytest.param(891483, id="a locked second computer knows only a catalog with a list of targets"),
     ],
 )
 def test_a_seed_that_has_found_a_fault(seed):

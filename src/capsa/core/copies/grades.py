@@ -264,6 +264,11 @@ class FileCount(Struct, frozen=True, array_like=True):
         """Return the worst grade of anything that was counted."""
         return max((self.rest, *(grade for grade in Grade if self.files[grade])))
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether it found neither files nor snapshots. The catalog may still record schedules and targets."""
+        return not (any(self.files) or self.only_snapshots)
+
     def of(self, *grades: Grade) -> int:
         """Return how many files have one of these grades."""
         return sum(self.files[grade] for grade in grades)

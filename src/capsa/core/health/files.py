@@ -199,7 +199,7 @@ def _is_empty(summary: GradeSummary, grade: Grade, count: FileCount | None) -> b
         return grade < Grade.SHORT
     if count is None and summary.count and summary.count.marks.heads == summary.marks.heads:
         count = summary.count  # its grades are outdated, but the catalog is the same
-    return count is not None and not (any(count.files) or count.only_snapshots or summary.unchecked)
+    return count is not None and count.is_empty and not summary.unchecked
 
 
 def _judge_lacking_targets(facts: FileFacts, places: Sequence[Place]) -> FileJudgment:

@@ -83,8 +83,9 @@ class GradeHandlers(Component):
         count = self._passing or (await self._last_count.recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
-        # A computer that answers has all parts that its head needs.
-        await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
+        # A computer that answers has all parts that its head needs. That must not make a catalog without files green.
+        if _hash([head.digest for head in self._members.own_heads()]) not in self._census.empty_catalogs.values():
+            await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
         summary = await self._find_summary()
         short = await self._census.count_short() if recent else ()
         blocks = self._census.count_offline()

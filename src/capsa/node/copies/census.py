@@ -42,7 +42,6 @@ from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.features import GROWTH, SUMS
 from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
 from capsa.errors import CapsaError, ProtocolError, RefusedError
-from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts, list_parts
@@ -118,6 +117,8 @@ class Census(Component):
         self._glance = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
         """The nodes that answered the last look; computers of the owner with the digest of their head before it."""
+        self.empty_catalogs: dict[NodeId, bytes] = {}
+        """The last `PartHolders.empty_catalog` of each of the owner's other computers."""
 
     def met(self, node: NodeId) -> None:
         """Note that a session with a node opened: it may have come back without its copies."""
@@ -336,12 +337,12 @@ class Census(Component):
                     )
                     known.sums.pop(node, None)
 
-    async def tell_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
+    async def report_holders(self, session: Session, message: GetPartHolders) -> PartHolders:
         """Tell another computer of the owner what is known here; `RefusedError` for any other node."""
         if self._peers.members.roster.owner_of(session.peer.node) != self._config.owner:
             raise RefusedError("Only the computers of this node's owner may ask where its copies are.")
         parts = [self._parts.get(digest) or await self._on_disk(self._read_own, digest) for digest in message.parts]
-        return PartHolders(tuple(part.report(message.nodes) if part else None for part in parts)), ()
+        return PartHolders(tuple(part.report(message.nodes) if part else None for part in parts))
 
     def _read_own(self, digest: bytes) -> WatchedPart | None:
         claims = self._state.copies.claims_of(digest)
@@ -490,6 +491,7 @@ class Census(Component):
                 reply = await self._peers.links.ask(node, GetPartHolders(tuple(some), tuple(nodes)))
                 if not isinstance(reply, PartHolders) or len(reply.reports) != len(some):
                     raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
+                self.empty_catalogs[node] = reply.empty_catalog
                 for digest, report in zip(some, reply.reports, strict=True):
                     if report is not None:
                         self._parts[digest].learn(report, nodes, sender=node, silent=silent)

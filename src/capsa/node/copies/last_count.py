@@ -18,8 +18,10 @@ from capsa.core.catalog.heads import Head, newest
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.grades import FileCount, Grade, KeptCount, unacknowledged
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, GetPartHolders
 from capsa.errors import DiskError, NoSpaceError
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.copies.inheritance_search import InheritanceSearch
@@ -74,6 +76,11 @@ class LastCount(Component):
             if self._kept != before:
                 with suppress(DiskError, NoSpaceError):
                     await self._save_value(_KEPT, self._kept)
+
+    async def tell_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
+        """Answer as `Census.report_holders`, and add whether the owner has no files. Locked keys hide that."""
+        reply, count = await self._census.report_holders(session, message), (await self.recall()).count
+        return replace(reply, empty_catalog=count.marks.heads if count and count.is_empty else b""), ()
 
     async def acknowledge(self, heads: Iterable[bytes]) -> None:
         """Remember that the owner accepts the loss of these catalogs. Raises if the disk does not take that."""
