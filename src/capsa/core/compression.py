@@ -17,8 +17,9 @@ if sys.version_info >= (3, 14):
 else:
     from backports import zstd
 
-_LEVEL: Final = 3
-"""Level 6 takes three times as long for source code, and saves 7 % of the space."""
+QUICK_LEVEL: Final = 3
+THOROUGH_LEVEL: Final = 6
+"""For source code, it takes three times as long as the quick level, and saves up to 9 % of the space."""
 _WINDOW_LOG_MAX: Final = 21
 """A frame may ask for a window of 2 MiB."""
 _DECOMPRESSION: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
@@ -30,8 +31,8 @@ _SAMPLES: Final = 3
 class Compressor:
     """Compresses many texts with the same memory; for one thread at a time."""
 
-    def __init__(self) -> None:
-        self._zstd = zstd.ZstdCompressor(_LEVEL)
+    def __init__(self, level: int = QUICK_LEVEL) -> None:
+        self._zstd = zstd.ZstdCompressor(level)
 
     def shrink(self, plain: Buffer) -> bytes | None:
         """Return the frame of some bytes; None if it would save too little."""

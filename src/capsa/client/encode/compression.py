@@ -7,13 +7,15 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from capsa.core.batches import batched
-from capsa.core.compression import Compressor
+from capsa.core.compression import THOROUGH_LEVEL, Compressor
 from capsa.core.files.packs import content_of
 from capsa.core.ids import Buffer
 from capsa.runtime import Lane, Workers, in_parallel
 
 _JOB_SIZE: Final = 256 * 1024
 """The bytes of one job. They take some milliseconds, which is far longer than handing them to a thread."""
+_THOROUGH_SIZE_MIN: Final = 24 * 1024
+"""In a shorter chunk, the thorough level finds too few further matches for its time."""
 
 
 class ParallelCompressor:
@@ -21,19 +23,26 @@ class ParallelCompressor:
 
     def __init__(self, workers: Workers) -> None:
         self._workers = workers
-        self._idle = deque[Compressor]()
+        self._idle = deque[tuple[Compressor, Compressor]]()
 
-    async def compress(self, chunks: Mapping[bytes, Buffer]) -> dict[bytes, bytes]:
-        """Return the content that a pack stores for each of some named chunks."""
+    async def compress(self, chunks: Mapping[bytes, Buffer], *, quickly: bool = False) -> dict[bytes, bytes]:
+        """Return the content that a pack stores for each of some named chunks.
+
+        Large files are compressed `quickly`, because compression is most of their cost.
+        """
+
+        async def run(job: Sequence[Buffer]) -> list[bytes]:
+            return await self._workers.run(Lane.PARALLEL, self._compress, job, quickly=quickly)
+
         jobs = list(batched(chunks.values(), size_max=_JOB_SIZE, size=len))
-        done = await in_parallel(lambda job: self._workers.run(Lane.PARALLEL, self._compress, job), jobs, len(jobs))
+        done = await in_parallel(run, jobs, len(jobs))
         return dict(zip(chunks, (content for contents in done for content in contents), strict=True))
 
-    def _compress(self, chunks: Sequence[Buffer]) -> list[bytes]:
+    def _compress(self, chunks: Sequence[Buffer], *, quickly: bool) -> list[bytes]:
         try:
-            compressor = self._idle.pop()
+            quick, thorough = self._idle.pop()
         except IndexError:
-            compressor = Compressor()
-        contents = [content_of(plain, compressor) for plain in chunks]
-        self._idle.append(compressor)
+            quick, thorough = Compressor(), Compressor(THOROUGH_LEVEL)
+        contents = [content_of(one, quick if quickly or len(one) < _THOROUGH_SIZE_MIN else thorough) for one in chunks]
+        self._idle.append((quick, thorough))
         return contents

@@ -414,7 +414,7 @@ class _Batch:
         self._packed.append(_Packed(task, last.claim, root, describe))
 
     async def _prepare(
-        self, portions: Sequence[_Portion], packer: Packer
+        self, portions: Sequence[_Portion], packer: Packer, *, quickly: bool = False
     ) -> tuple[dict[bytes, Piece], dict[bytes, bytes]]:
         """Return, by name, the pieces of those chunks that are stored already, and the others in compressed form."""
         chunks = {name: plain for one in portions for plain, _, name in one.chunks}
@@ -424,7 +424,7 @@ class _Batch:
         await self._outbox.secure((piece.pack.id, claims[name]) for name, piece in found.items())
         known = fresh | {name: piece for name, piece in found.items() if self._outbox.is_usable(piece.pack.id)}
         return known, await self._writer.compressor.compress(
-            {name: chunks[name] for name in chunks if name not in known}
+            {name: chunks[name] for name in chunks if name not in known}, quickly=quickly
         )
 
     async def _note_added(self, portion: _Portion, new: dict[bytes, Piece], packer: Packer) -> None:
@@ -434,7 +434,7 @@ class _Batch:
         self._progress(sum(len(plain) for plain, _, _ in portion.chunks))
 
     async def _add_portion(self, portion: _Portion, packer: Packer) -> None:
-        claim, (known, contents) = portion.claim, await self._prepare([portion], packer)
+        claim, (known, contents) = portion.claim, await self._prepare([portion], packer, quickly=True)
         new = await self._workers.run(Lane.CIPHER, _add_chunks, portion, packer, known, contents)
         await self._note_added(portion, new, packer)
         if not self._options.upload:
