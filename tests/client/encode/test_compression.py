@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import inspect
 from contextlib import closing
-from pathlib import Path
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.encode.compression import ParallelCompressor
@@ -12,7 +12,7 @@ from capsa.core.files.packs import expand
 
 
 async def test_only_long_chunks_are_compressed_thoroughly():
-    source_code = Path(argparse.__file__).read_bytes()
+    source_code = inspect.getsource(argparse).encode()
     chunks = {b"short": source_code[:10_000], b"long": source_code[:60_000]}
     with closing(ThreadWorkers()) as workers:
         compressor = ParallelCompressor(workers)

@@ -183,10 +183,8 @@ class Journal:
         `current` has the id of the current version of each key that has one. The other keys have no origin to lose,
         and need no confirmation. They are returned.
         """
-        new, changed = (
-            [one for one in origins if one.key not in current],
-            [one for one in origins if one.key in current],
-        )
+        new = [one for one in origins if one.key not in current]
+        changed = [one for one in origins if one.key in current]
         earlier = [replace(one, version=current[one.key]) for one in changed]
         unconfirmed = await self.announced_from(earlier)  # the last put died after its commit
         try:

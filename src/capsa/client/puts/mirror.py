@@ -249,9 +249,8 @@ class FolderMirror:
         )
         found, journal = set[str](), self._files.journal
         for some in batched(origins, LIST_MAX):
-            found |= (
-                await journal.came_from(some) | await journal.announced_from(some) | await journal.restored_to(some)
-            )
+            for recall in (journal.came_from, journal.announced_from, journal.restored_to):
+                found |= await recall(some)
         own = {view.key for view in views if all(writer_of(one, view.removals) in self._own for one in view.versions)}
         gone, retained, staying, now = [], [], {}, self._files.clock.now()
         for view, _ in missing:
