@@ -9,7 +9,8 @@ import pytest
 
 from capsa.client.changes import backlog
 from capsa.client.commit.recorder import CatalogTransaction
-from capsa.client.encode.sender import SENT_AT_ONCE, Sender
+from capsa.client.encode.pack_writer import STREAMS_AT_ONCE
+from capsa.client.encode.sender import Sender
 from capsa.client.gets.order import Order, selected
 from capsa.client.gets.restore import Restorer
 from capsa.client.scan import jobs
@@ -101,7 +102,7 @@ def test_files_that_do_not_shrink_are_streamed_side_by_side(monkeypatch):
 
     monkeypatch.setattr(Sender, "stream", slowly)
     among(["ann"], work)
-    assert most == [SENT_AT_ONCE]
+    assert most == [STREAMS_AT_ONCE]
 
 
 def test_a_put_goes_on_while_a_few_packs_travel_and_their_claims_wait(monkeypatch):

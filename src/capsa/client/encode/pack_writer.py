@@ -43,7 +43,7 @@ _INLINE_SIZE_MAX: Final = 4096
 """Longer content is a chunk beside its root page: a copy of the file under another name or time shares it."""
 _READ_TOGETHER: Final = 4 * 1024 * 1024
 """The bytes of the files that one job reads."""
-_STREAMS_AT_ONCE: Final = 6
+STREAMS_AT_ONCE: Final = 6
 """The unpacked files that are under way at once, each with up to 6 MiB of memory. They share the home's syncs."""
 _HOLES_TOGETHER: Final = 128
 """Chunks of zeros in one portion. They are neither read nor cut."""
@@ -159,7 +159,7 @@ class _Batch:
         self._sampler = Compressor()
         self._sources: set[Source] = set()
         """Those that are open, unless a task of their own streams them."""
-        self._streams = asyncio.Semaphore(_STREAMS_AT_ONCE)
+        self._streams = asyncio.Semaphore(STREAMS_AT_ONCE)
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
