@@ -19,7 +19,7 @@ else:
 
 QUICK_LEVEL: Final = 3
 THOROUGH_LEVEL: Final = 6
-"""For source code, it takes three times as long as the quick level, and saves up to 9 % of the space."""
+"""The slower zstd level. On source code, it takes three times as long as `QUICK_LEVEL`, and saves up to 9 %."""
 _WINDOW_LOG_MAX: Final = 21
 """A frame may ask for a window of 2 MiB."""
 _DECOMPRESSION: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}

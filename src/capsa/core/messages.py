@@ -434,7 +434,7 @@ class PartHolders(Message, frozen=True, array_like=True):
     code = 69
     reports: Annotated[tuple[PartReport | None, ...], Meta(max_length=SUMMED_MAX)]
     empty_catalog: Annotated[bytes, Meta(max_length=32)] = b""
-    """The `Marks.heads` of the node's last count, if that found neither files nor snapshots."""
+    """A hash of the owner's catalog heads if the node's last count found no files and no snapshots; else empty."""
 
 
 class GetKeptSize(Message, frozen=True, array_like=True):

@@ -16,7 +16,7 @@ SIZE_MIN: Final = 256 * 1024
 SIZE_MAX: Final = 4 * 1024 * 1024
 """For smaller and larger messages, keeping memory does not pay."""
 _MISFITS_MAX: Final = 2
-"""The free buffers of other sizes that stay when a new one is needed."""
+"""How many idle buffers of unsuitable sizes are kept when a new buffer is allocated."""
 _ROUNDING: Final = 64 * 1024
 _FREE_REFERENCES: Final = 2  # the list's, and that of the call that counts them
 

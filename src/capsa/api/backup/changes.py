@@ -29,7 +29,7 @@ from capsa.runtime import Lane
 _QUIET_WAITS_MAX: Final = 3
 """How often a run waits for its folder to be quiet, before it reads the folder as it is."""
 _CACHED_ENTRIES_MIN: Final = 8192
-"""Enough for the pages of a few batches of files."""
+"""The catalog entries that a very large backup caches: enough for a few batches of files."""
 _CACHED_ENTRIES_MAX: Final = 150_000
 """Enough for the leaves of about a thousand scattered files, in the catalog and in the last snapshot: 75 MB."""
 

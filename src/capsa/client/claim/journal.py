@@ -33,7 +33,7 @@ _RETURNING: Final = b"returning"
 _ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
 """Follows a key, which has no zero byte, in the name of the line that says where its file was found."""
 _ANNOUNCED_MARK: Final = length_prefixed(b"", b"announced origin")
-"""The same for the line that says where its next version was found."""
+"""Marks the journal line with the origin of a version whose commit is not confirmed yet."""
 _PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
 """The same for the line that says that its version is private."""
 _FOLDER_MARK: Final = length_prefixed(b"", b"folder")
@@ -195,7 +195,7 @@ class Journal:
         return {one.key for one in new}
 
     async def announced_from(self, origins: Sequence[Origin]) -> set[str]:
-        """Return the keys of those whose versions were announced from these very places, and never confirmed."""
+        """Return the keys of the origins that `announce_origins` has recorded and `note_origins` has not confirmed."""
         return await self._recall(origins, self._announced_line)
 
     async def recall_folder(self, key: str, mark: bytes) -> bool:

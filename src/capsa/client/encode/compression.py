@@ -15,7 +15,7 @@ from capsa.runtime import Lane, Workers, in_parallel
 _JOB_SIZE: Final = 256 * 1024
 """The bytes of one job. They take some milliseconds, which is far longer than handing them to a thread."""
 _THOROUGH_SIZE_MIN: Final = 24 * 1024
-"""In a shorter chunk, the thorough level finds too few further matches for its time."""
+"""The smallest chunk, in bytes, for which the slower compression level saves enough space."""
 
 
 class ParallelCompressor:

@@ -44,7 +44,7 @@ _INLINE_SIZE_MAX: Final = 4096
 _READ_TOGETHER: Final = 4 * 1024 * 1024
 """The bytes of the files that one job reads."""
 STREAMS_AT_ONCE: Final = 6
-"""The unpacked files that are under way at once, each with up to 6 MiB of memory. They share the home's syncs."""
+"""How many incompressible files are sent concurrently. Each takes up to 6 MiB of memory, and they share disk syncs."""
 _HOLES_TOGETHER: Final = 128
 """Chunks of zeros in one portion. They are neither read nor cut."""
 _MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")

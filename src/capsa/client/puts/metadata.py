@@ -30,7 +30,7 @@ class MetadataChange(Struct, frozen=True):
     fingerprint: Fingerprint
     policy: StoragePolicy
     place: str = ""
-    """Where the file was found, as in `Job`."""
+    """The file's file system and path. A backup needs them to tell later that the file was deleted."""
 
 
 class MetadataUpdater:

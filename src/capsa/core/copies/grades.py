@@ -266,7 +266,7 @@ class FileCount(Struct, frozen=True, array_like=True):
 
     @property
     def is_empty(self) -> bool:
-        """Whether it found neither files nor snapshots. The catalog may still record schedules and targets."""
+        """Whether the owner had no files and no snapshots. Records of schedules and targets do not count."""
         return not (any(self.files) or self.only_snapshots)
 
     def of(self, *grades: Grade) -> int:

@@ -118,7 +118,7 @@ class Census(Component):
         self.heard: dict[NodeId, bytes | None] = {}
         """The nodes that answered the last look; computers of the owner with the digest of their head before it."""
         self.empty_catalogs: dict[NodeId, bytes] = {}
-        """The last `PartHolders.empty_catalog` of each of the owner's other computers."""
+        """For each of the owner's other computers, the hash of the catalog heads that it last reported as empty."""
 
     def met(self, node: NodeId) -> None:
         """Note that a session with a node opened: it may have come back without its copies."""

@@ -78,7 +78,10 @@ class LastCount(Component):
                     await self._save_value(_KEPT, self._kept)
 
     async def tell_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
-        """Answer as `Census.report_holders`, and add whether the owner has no files. Locked keys hide that."""
+        """Tell another computer of the owner which nodes hold some claim parts, and whether the catalog has no files.
+
+        While that computer's keys are locked, it cannot read the catalog to find out.
+        """
         reply, count = await self._census.report_holders(session, message), (await self.recall()).count
         return replace(reply, empty_catalog=count.marks.heads if count and count.is_empty else b""), ()
 

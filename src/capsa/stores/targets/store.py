@@ -34,7 +34,7 @@ from capsa.stores.segments import SegmentStore
 _RESERVE_SIZE: Final = 64 * 1024
 """The home's own store has a reserve already."""
 _INDEX_CACHE_KIB: Final = 4096
-"""Less than the home's store has, because a process may have a store open for each target and computer."""
+"""The size of SQLite's cache for one index. It is small, because a process may have many target stores open."""
 _NO_BUDGET: Final = Budget(2**62, 2**62)
 """Nothing is read or rewritten unasked, except to free space."""
 

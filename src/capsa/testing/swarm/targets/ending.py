@@ -124,7 +124,7 @@ class Ending:
         await confirm_changes(connection)
 
     async def _remove_cause_elsewhere(self, home: str, alarm: str) -> bool:
-        """Deal with another computer that an alarm is right about; return whether there is one."""
+        """Sync or revoke the other computers that have caused a justified alarm; return whether there were any."""
         cast = self._cast
         if alarm.startswith(_UNVERIFIED):
             return await self._finish_full_updates(home)
