@@ -27,7 +27,16 @@ PURE = {
     *("fractions", "functools", "hashlib", "heapq", "hmac", "html", "itertools", "json", "math", "operator", "re"),
     *("shlex", "statistics", "string", "struct", "textwrap", "types", "typing", "unicodedata", "zlib"),
     *("contextlib.suppress", "csv"),
-    *("blake3", "cryptography", "msgspec", "capsa.core", "capsa.errors", "capsa.platform.shell", "capsa.runtime"),
+    *(
+        "blake3",
+        "cryptography",
+        "msgspec",
+        "capsa.advice",
+        "capsa.core",
+        "capsa.errors",
+        "capsa.shell",
+        "capsa.runtime",
+    ),
     *("array", "backports.zstd", "compression.zstd", "pyfastcdc", "pyexpat", "xml.parsers", "xml.etree"),
 }
 """What `core` may import, with what lies below."""
@@ -74,6 +83,7 @@ WORDS_OF_ONE_SYSTEM = {
 MAY_KNOW_THE_SYSTEM = {
     "errors.py": {"sys.platform"},  # it lies below the package, and explains an error of macOS
     "installation.py": {"sys.platform"},  # it lies below the package, too, and quotes a command
+    "shell.py": {"sys.platform"},  # it quotes the commands in the hints of errors
     "faces/cli/support/contents.py": {"platform.system"},  # it only reports the name
     "testing/world/__main__.py": {"os.execve"},  # the simulation's command
 }

@@ -12,6 +12,8 @@ import re
 import sys
 from typing import ClassVar, Final
 
+from capsa.advice import Advice, Hint
+
 _ARMOURED: Final = re.compile(r"capsa\W{1,4}(cap|card|invite)\W{0,4}:\W{0,4}[a-z0-9]{4}(?:\S*[a-z0-9])?", re.IGNORECASE)
 _BARE: Final = re.compile(r"(?<![a-z0-9])(?=[a-z]*[2-7][2-7]*[a-z])[a-z2-7]{60,}(?![a-z0-9])", re.IGNORECASE)
 """Armoured text without its beginning. Ids are shorter, hexadecimal checksums have other digits, too, and long names
@@ -25,11 +27,21 @@ class CapsaError(Exception):
     kind: ClassVar[str] = "failed"
     retryable: ClassVar[bool] = False
 
-    def __init__(self, message: str, hint: str = "") -> None:
+    def __init__(self, message: str, hint: Hint = "") -> None:
         message = without_secrets(message)
         super().__init__(message)
         self.message = message
-        self.hint = without_secrets(hint)
+        self.advice = Advice.of(hint).edited(without_secrets)
+        """What to do about the error, for all frontends."""
+
+    @property
+    def hint(self) -> str:
+        """What to do about the error, as a terminal shows it; empty if there is no advice."""
+        return self.advice.text
+
+    @hint.setter
+    def hint(self, hint: Hint) -> None:
+        self.advice = Advice.of(hint).edited(without_secrets)
 
 
 def without_secrets(text: str) -> str:
@@ -188,7 +200,7 @@ def _tree(root: type[CapsaError]) -> dict[str, type[CapsaError]]:
     return found
 
 
-def from_wire(kind: str, message: str, hint: str = "") -> CapsaError:
+def from_wire(kind: str, message: str, hint: Hint = "") -> CapsaError:
     """Return the error that a peer named; a plain `CapsaError` for a kind that this version does not know."""
     return _tree(CapsaError).get(kind, CapsaError)(message, hint)
 
@@ -209,7 +221,7 @@ _OS_ERRORS: dict[int, type[CapsaError]] = {
 }
 
 
-def from_os_error(error: OSError, what: str, hint: str = "") -> CapsaError:
+def from_os_error(error: OSError, what: str, hint: Hint = "") -> CapsaError:
     """Return an error of the operating system as one of ours; `what` begins the sentence ("/x/y cannot be read")."""
     kind = _OS_ERRORS.get(error.errno or 0, CapsaError)
     return kind(f"{what}: {reason_of(error)}.", hint)

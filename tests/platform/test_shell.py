@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from capsa.platform.shell import (
+from capsa.shell import (
     quote_all,
     quote_for_windows,
     quoting_hint,

@@ -21,7 +21,7 @@ from capsa.core.ids import Buffer
 from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, FolderHistory, FolderRule
 from capsa.core.text.quantities import count_of
 from capsa.errors import FormatError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 VERSION: Final = 1
 SETTLED_MAX: Final = 500

@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 if sys.platform == "win32":
     from capsa.platform.windows import privacy as windows

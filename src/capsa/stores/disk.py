@@ -35,9 +35,9 @@ from capsa.platform.durable_files import (
     write_at,
 )
 from capsa.platform.files import open_file
-from capsa.platform.shell import worded
 from capsa.platform.space import SpaceMeter, disk_space
 from capsa.platform.status import read_status
+from capsa.shell import worded
 from capsa.stores.ownership import create_file, make_folder, write_unsynced
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE, errno.EBUSY})

@@ -22,7 +22,7 @@ from capsa.core.access import AccessKey
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, LockedError, RefusedError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 
 class Overlap(Struct, frozen=True):

@@ -24,7 +24,7 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import NodeId, format_id
 from capsa.errors import RefusedError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 _SAMPLE: Final = 100
 

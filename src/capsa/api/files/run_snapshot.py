@@ -52,8 +52,8 @@ from capsa.core.snapshots.runs import (
 )
 from capsa.core.text.quantities import count_of
 from capsa.errors import ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
-from capsa.platform.shell import quote
 from capsa.runtime import Lane
+from capsa.shell import quote
 
 _CHECK_EXCLUSIONS: Final = "Check the exclusions. If they are right, repeat the command with --acknowledge."
 

@@ -21,8 +21,8 @@ from capsa.core.keystore.key_file import PASSPHRASE_FILE_SIZE_MAX, SealedKeystor
 from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from_os_error
 from capsa.platform.files import open_file
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
-from capsa.platform.shell import worded
 from capsa.runtime import Lane, Workers
+from capsa.shell import worded
 from capsa.stores.ownership import write_file, write_unsynced
 
 CREDENTIAL: Final = "capsa-passphrase"

@@ -46,7 +46,7 @@ from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 NAMED_MAX: Final = 10
 

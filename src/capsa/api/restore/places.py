@@ -22,7 +22,7 @@ from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, as_key, folders_of, 
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.selector import shows
 from capsa.errors import NotFoundError, RefusedError, UsageError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 
 async def find_key(

@@ -32,8 +32,8 @@ from capsa.core.snapshots.record import SnapshotRecord
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_snapshot, shows
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
-from capsa.platform.shell import quote
 from capsa.runtime import Lane
+from capsa.shell import quote
 
 
 class ArchiveArguments(TypedDict, total=False):

@@ -24,8 +24,8 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import SEPARATOR, folders_of, lies_in
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, NotFoundError, RefusedError
-from capsa.platform.shell import quote
 from capsa.runtime import Lane
+from capsa.shell import quote
 
 
 class BackupFolders(Struct, frozen=True):

@@ -58,7 +58,7 @@ from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.runs import PINNED, RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.platform.machine.paths import typed_path
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 RESUME_LOCK: Final = "resume.lock"
 """Held while a folder is in `capsa.toml` and still counts as paused."""

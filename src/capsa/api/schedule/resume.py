@@ -86,9 +86,9 @@ from capsa.core.snapshots.selector import ID_SHOWN, OUTSIDE_BACKUP
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.platform.machine.paths import is_share
-from capsa.platform.shell import quote
 from capsa.platform.status import read_status
 from capsa.runtime import Lane
+from capsa.shell import quote
 
 _COARSE_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""

@@ -41,8 +41,8 @@ from capsa.errors import (
 )
 from capsa.platform.limits import lower_priority
 from capsa.platform.pipes import has_parent_ended
-from capsa.platform.shell import quote
 from capsa.runtime import loop_time
+from capsa.shell import quote
 
 _log = logging.getLogger(__name__)
 _NICENESS: Final = 10

@@ -19,7 +19,7 @@ from capsa.core.files.names import lies_in
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 _PREFIX: Final = "warnings-"
 _CHANGING: Final = "changed during the last backup, so the stored content may be inconsistent."

@@ -22,7 +22,7 @@ from capsa.api.snapshots.notes import HomeNotes
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 _PREFIX: Final = "restore-"
 

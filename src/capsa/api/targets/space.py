@@ -28,7 +28,7 @@ from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget, 
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError, UnreachableError
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 
 async def offer_releases(connection: HomeConnection, target: str, *, drop_removed: bool) -> None:

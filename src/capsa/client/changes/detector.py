@@ -27,8 +27,8 @@ from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.pages import MODE_MAX, Kind, Root
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, UsageError
-from capsa.platform.shell import quote
 from capsa.runtime import Clock, Lane, Workers
+from capsa.shell import quote
 
 COMPARED_TOGETHER: Final = 64
 """Files that are opened and, if small, read in one job."""

@@ -16,7 +16,7 @@ from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 _FEW: Final = 20
 """So many files are no cause for alarm, even if they are all."""

@@ -19,7 +19,7 @@ from capsa.core.encoding import decode, encode
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer, NodeId
 from capsa.errors import FormatError
-from capsa.platform.shell import quote_all
+from capsa.shell import quote_all
 
 VERSION: Final = 1
 ID_SHOWN: Final = 8

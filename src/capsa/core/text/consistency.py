@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from capsa.core.text.quantities import count_of, join
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 _NAMED_MAX: Final = 8
 

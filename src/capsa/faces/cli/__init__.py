@@ -15,8 +15,8 @@ from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import VersionAsked
 from capsa.faces.cli.output import OutputClosedError, Screen, conceal, escape_unknown_characters
 from capsa.faces.cli.parser import NoCommandError, parse
-from capsa.platform.shell import quoting_hint, with_home
 from capsa.platform.terminal import forget, prepare_streams
+from capsa.shell import quoting_hint, with_home
 
 
 def main(argv: Sequence[str] | None = None) -> int:

@@ -10,7 +10,7 @@ from pathlib import Path
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import HomeError, UsageError
 from capsa.faces.cli.options import expanded
-from capsa.platform.shell import quote_all
+from capsa.shell import quote_all
 
 
 def home_root(options: Namespace) -> Path:

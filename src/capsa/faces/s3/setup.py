@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.core.access import AccessKey
 from capsa.faces.http.server import Endpoint
-from capsa.platform.shell import quote, set_variables, worded
+from capsa.shell import quote, set_variables, worded
 
 REGION: Final = "us-east-1"
 """What clients assume; any other is taken, too."""

@@ -7,6 +7,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from capsa.advice import Hint
+
 
 class Level(StrEnum):
     """The severity of a finding, from good to bad."""
@@ -30,9 +32,15 @@ class Finding(Struct, frozen=True):
     """The subject of the check, a word or two."""
     level: Level
     message: str
-    remedy: str = ""
+    advice: Hint = ""
+    """What to do; empty if nothing."""
     details: Mapping[str, object] = {}
     """More fields for programs."""
+
+    @property
+    def remedy(self) -> str:
+        """The advice as a terminal shows it, which is the field `remedy` in JSON."""
+        return str(self.advice)
 
 
 def worst(findings: Iterable[Finding]) -> Level:

@@ -19,7 +19,7 @@ from capsa.errors import UsageError
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 EXPLANATION: Final = (
     "If at least half of your files, and more than twenty, are removed or changed within a day or two, 'capsa status' "

@@ -45,7 +45,7 @@ from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
 from capsa.platform.limits import share_one_heap
 from capsa.platform.processes import shell_command
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 EXPLANATION: Final = (
     "Backups are incremental: capsa stores only new and changed files, with their owners, permissions and extended "

@@ -32,7 +32,7 @@ from capsa.faces.cli.output import Json, Screen, one_line, safe_line
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 _UNKNOWN: Final = "-"
 _NAMED_MAX: Final = 10

@@ -41,7 +41,7 @@ from capsa.faces.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.faces.cli.runner import run
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, service_of
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 EXPLANATION: Final = (
     "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "

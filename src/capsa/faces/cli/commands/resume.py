@@ -24,7 +24,7 @@ from capsa.faces.cli.keys.unattended import offer_passphrase_file
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
-from capsa.platform.shell import quote
+from capsa.shell import quote
 
 EXPLANATION: Final = (
     "After 'capsa recover --replaces', the scheduled backups of the lost computer are paused. Without STORED_PATH, "

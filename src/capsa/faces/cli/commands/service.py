@@ -18,7 +18,7 @@ from capsa.faces.cli.parser import parse
 from capsa.faces.cli.start import tell_of_silence
 from capsa.faces.service.homes import installed_service, restart_service, service_of, start_service, stop_service
 from capsa.platform.services.managers import Manager, check_may_change, manager_of
-from capsa.platform.shell import worded
+from capsa.shell import worded
 
 _STARTS: Final = worded("starts with the computer", on_windows="starts when you log in")
 _NEXT_START: Final = worded("start of the computer", on_windows="time that you log in")

@@ -16,7 +16,7 @@ from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker
 from capsa.faces.cli.options import PASSPHRASE, add_keys
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
-from capsa.platform.shell import worded
+from capsa.shell import worded
 
 _OR_CREDENTIAL: Final = worded(
     f", or give the node's service the systemd credential {CREDENTIAL} instead", on_windows=""

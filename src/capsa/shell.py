@@ -1,4 +1,4 @@
-"""Write commands for this system's shell, and read its arguments. These functions are pure, so `core` may use them."""
+"""Write commands for this system's shell, and read its arguments. All these functions are pure."""
 
 from __future__ import annotations
 
