@@ -1,0 +1,38 @@
+"""Report the records of the health status that cannot be read, because each of them may have held a warning."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.advice import advise
+from capsa.core.health.diagnosis.findings import Finding, Level
+
+UNREADABLE_RECORD: Final = "records"
+"""The name of the finding."""
+DISCARD_ADVICE: Final = advise(
+    "Check this computer's disk, and that your files are as you expect. "
+    "Then discard the record with: `capsa acknowledge --unreadable-records`"
+)
+
+
+class UnreadableRecord(Struct, frozen=True):
+    """A file in the data directory that the health status needs, and that is damaged or cannot be opened."""
+
+    subject: str
+    """What the file records, such as `drills`."""
+    file: str
+    """The file's path within the data directory, with slashes."""
+    reason: str
+    """Why the file cannot be read, without a full stop."""
+    precaution: str = ""
+    """A sentence on what capsa holds off until the owner discards the record; empty if nothing."""
+
+    def finding(self) -> Finding:
+        """Report the record as a risk, since the warning that it hides may be one."""
+        message = (
+            f"This computer's record of {self.subject} cannot be read, so a warning may be missing "
+            f"({self.file} in the data directory: {self.reason}). {self.precaution}"
+        )
+        return Finding(UNREADABLE_RECORD, Level.ERROR, message.rstrip(), DISCARD_ADVICE)
