@@ -70,7 +70,7 @@ def test_a_person_moves_along_the_days(site: Site, open_page: OpenPage) -> None:
     page.get_by_role("slider").press("Home")
     expect(files).to_have_count(1)
     expect(page.get_by_text("number 0")).to_be_visible()
-    page.get_by_role("button", name="The next snapshot").click()
+    page.get_by_role("button", name="Next snapshot").click()
     expect(files).to_have_count(2)
     page.reload()
     expect(files).to_have_count(2)

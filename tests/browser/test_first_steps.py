@@ -25,7 +25,7 @@ def test_the_steps_go_on_after_a_reload_a_second_tab_and_a_killed_process(tmp_pa
         page.goto(site.link)
         expect(page.get_by_role("heading", name="Keep your files safe")).to_be_visible()
         check_accessible(page)
-        page.get_by_role("button", name="I am the first").click()
+        page.get_by_role("button", name="Start a new network").click()
         page.get_by_label("Your name").fill("Ann")
         page.get_by_text("3", exact=True).click()
         page.reload()
@@ -39,7 +39,7 @@ def test_the_steps_go_on_after_a_reload_a_second_tab_and_a_killed_process(tmp_pa
     with website(home) as site:
         page, other = context.new_page(), context.new_page()
         page.goto(site.link)
-        page.get_by_role("button", name="I am the first").click()
+        page.get_by_role("button", name="Start a new network").click()
         page.get_by_label("Your name").fill("Ann")
         other.goto(page.url)
         for tab in (page, other):

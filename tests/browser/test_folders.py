@@ -150,7 +150,7 @@ def test_settings_are_changed_and_a_refusal_keeps_the_dialog(site, open_page):
         page.keyboard.type(f"{typed}\n")
         page.get_by_role("main").get_by_text(shown).wait_for()
     assert (read_settings(site.home).capacity, read_settings(site.home).limit_upload) == (2_500_000_000, 10**6)
-    press(page, "Pause for 4 hours", "Go on now", "Set one …")
+    press(page, "Pause for 4 hours", "Resume sending", "Set one …")
     page.keyboard.type("correct horse")
     page.get_by_label("Repeat the new passphrase").press_sequentially("correct hose\n")
     expect(page.get_by_role("alert")).to_have_text("The two new passphrases differ.")

@@ -89,7 +89,7 @@ def back_up(page, disk):
 def recover(page, disk, words):
     page.get_by_role("button", name="I lost my computer").click()
     page.get_by_label("Your 24 recovery words").fill(words)
-    page.get_by_label("On a disk, or in a bucket").check()
+    page.get_by_label("On a disk, or in cloud storage").check()
     press(page, "Choose a folder …")
     expect(page.get_by_label("Folder", exact=True)).not_to_have_value("", timeout=PATIENCE_MS)
     page.get_by_label("Folder", exact=True).fill(str(disk))
@@ -109,7 +109,7 @@ def recover(page, disk, words):
     page.get_by_role("link", name="Backups", exact=True).click()
     press(page, "Remove …: USB-1", "Stop using it")
     see(page, "Back up to a disk, too")
-    press(page, "Add a disk or a bucket …")
+    press(page, "Add a disk or cloud storage …")
     expect(page.get_by_label("File with the access key")).to_be_hidden()
     page.get_by_label("Folder on the disk").fill("s3://backups/ann")
     page.get_by_label("File with the access key").fill("key.txt")

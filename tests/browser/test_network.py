@@ -90,7 +90,7 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
     site = network.site
     page = open_page("#/network/")
     for name in _OTHERS:
-        expect(_line(page, name)).to_contain_text("there now", timeout=60_000)
+        expect(_line(page, name)).to_contain_text("online", timeout=60_000)
     expect(page.locator(".village .house")).to_have_count(3)
     assert page.evaluate(_PLAN) == []
 
@@ -101,14 +101,14 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
 
     page.locator(".village .house", has_text="Lake house").locator(".roof").click()
     expect(page.get_by_text("Without Lake house (Ben and Cleo), you would lose no file.")).to_be_visible()
-    page.get_by_role("button", name="What if Dora's is lost?").press("Enter")
+    page.get_by_role("button", name="What if Dora's household is lost?").press("Enter")
     expect(page.get_by_text("Without Dora, you would lose no file.")).to_be_visible()
     check_accessible(page)
 
     network.nodes["Ben"].kill()
-    expect(_line(page, "Ben")).to_contain_text("off since", timeout=60_000)
+    expect(_line(page, "Ben")).to_contain_text("offline since", timeout=60_000)
     expect(page.locator(".village .node.off")).to_have_count(1)
-    expect(page.locator(".village .node.off")).to_contain_text(re.compile("Ben.*off since"))
+    expect(page.locator(".village .node.off")).to_contain_text(re.compile("Ben.*offline since"))
     held = {one["name"]: one["blocks"] for one in site.call("GET", "/holders/photo.jpg").json["holders"]}
     assert held.pop("Ben") is None
     assert set(held) == {"Ann", "Cleo", "Dora"}
@@ -118,11 +118,11 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
     expect(standing).to_have_attribute("data-safety", "risk", timeout=60_000)
     with NodeProcess.started(site.home, "--http", site.place):  # the page finds it again by itself
         expect(standing).to_have_attribute("data-safety", "safe", timeout=60_000)
-        expect(_line(page, "Cleo")).to_contain_text("there now", timeout=60_000)
+        expect(_line(page, "Cleo")).to_contain_text("online", timeout=60_000)
         assert page.evaluate(_TURN, True) == 2  # what is not seen costs nothing
         network.nodes["Cleo"].kill()
         page.evaluate(_TURN, False)
-        expect(_line(page, "Cleo")).to_contain_text("off since", timeout=60_000)
+        expect(_line(page, "Cleo")).to_contain_text("offline since", timeout=60_000)
 
 
 def test_an_invite_of_the_page_lets_a_person_in(network: Network, open_page: Any, tmp_path: Path) -> None:
@@ -135,4 +135,4 @@ def test_an_invite_of_the_page_lets_a_person_in(network: Network, open_page: Any
     run_well(tmp_path / "emil", "join", "--no-passphrase", "--name", "Emil", stdin=invite.encode())
     with NodeProcess.started(tmp_path / "emil", "--listen", "tcp://127.0.0.1:0", "--http", "off"):
         dialog.get_by_role("button", name="Close").click()
-        expect(_line(page, "Emil")).to_contain_text("there now", timeout=60_000)
+        expect(_line(page, "Emil")).to_contain_text("online", timeout=60_000)

@@ -100,5 +100,5 @@ def test_a_computer_is_away(site: Site, open_page: Any) -> None:
     assert site.call("GET", "/absence").json["until"]
     people.get_by_role("button", name="Change …: until when this computer is away").click()
     asked.get_by_role("button", name="It is not away").click()
-    expect(people).to_contain_text("This computerthere now")
+    expect(people).to_contain_text("This computeronline")
     check_accessible(page)

@@ -93,7 +93,7 @@ def test_copies_that_are_still_being_sent_are_shown(site, open_page, tmp_path):
 def test_the_remaining_choices_are_explained_while_nobody_answers(site, partner, open_page, tmp_path):
     site.file("PUT", "first", b"Ben is connected")
     page = open_page("#/network/")
-    sees(page, "there now")
+    sees(page, "online")
     ways = page.get_by_text("If neither household can be reached")
     expect(ways).to_be_hidden()
     partner.close()

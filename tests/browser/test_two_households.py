@@ -92,10 +92,10 @@ class Person:
         self.page.get_by_label("ask my router").check()
 
     def begin(self):
-        self.page.get_by_role("button", name="I am the first").click()
+        self.page.get_by_role("button", name="Start a new network").click()
         self.page.get_by_text("Protect it with a passphrase").click()
         self.answer({"Your name": "Ann", "Passphrase": PASSPHRASE})
-        self.sees("Begin", picture="begin")
+        self.sees("Start a new network", picture="begin")
         press(self.page, "Set up capsa")
         self.page.locator(".far .good").wait_for()
         press(self.page, "Make an invite")

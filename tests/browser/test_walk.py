@@ -33,7 +33,7 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
             return site, page
 
         site, ann = open_home("Ann", DESKTOP)
-        ann.get_by_role("button", name="I am the first").click()
+        ann.get_by_role("button", name="Start a new network").click()
         ann.get_by_label("Your name").fill("Ann")
         ann.get_by_text("3", exact=True).click()
         ann.get_by_role("button", name="Set up capsa").click()

@@ -31,5 +31,5 @@ export function openAbsence(until, changed) {
     h("p", {}, "Announce the absence before you switch this computer off for more than a few hours. The other computers then wait for it, and replace the copies that it holds only if just one copy would be left."),
     h("form", { onsubmit: submit }, h("label", { for: "until" }, "It is back on"), field,
       h("p", { class: "quiet note" }, "If you switch it on earlier, the other computers notice automatically."),
-      h("footer", {}, until && button("It is not away", () => say("DELETE")), h("button", { class: "primary" }, "Tell the others"))));
+      h("footer", {}, until && button("It is not away", () => say("DELETE")), h("button", { class: "primary" }, "Announce the absence"))));
 }

@@ -42,7 +42,7 @@ function choose(title, label, start, read, typing = false) {
         field.scrollLeft = field.scrollWidth;
         up.disabled = here.above === null;
         wrong.textContent = "";
-        const note = here.more ? "There are more folders. Type a name above to find one." : !here.inner.length && "No folders are in here.";
+        const note = here.more ? "There are more folders. Type a name above to find one." : !here.inner.length && "This folder has no subfolders.";
         list.replaceChildren(...here.inner.map(([name, inner]) => h("li", {}, button(name, () => go(inner), { picture: "folder" }))), note ? h("li", { class: "quiet" }, note) : "");
         if (focused) (list.querySelector("button") ?? take).focus();
       }, (problem) => { wrong.textContent = sentences(problem); }));

@@ -12,7 +12,7 @@ import { ago, dayAndTime, list, size } from "./words.js";
 export function openDetails(entry, remove) {
   const { key } = entry;
   const facts = h("dl", { class: "facts" });
-  const holders = h("ul", { class: "holders" }, h("li", { class: "quiet" }, "Asking the others …"));
+  const holders = h("ul", { class: "holders" }, h("li", { class: "quiet" }, "Checking the copies …"));
   const versions = h("ul", { class: "versions" });
   const act = (work) => async () => {
     try {
@@ -48,7 +48,7 @@ export function openDetails(entry, remove) {
       !one.current && button("Restore", act(async () => {
         const [backup, { local }] = await Promise.all([backupAround([key]), call("GET", "/to-do")]);
         const toDisk = local && backup?.here;
-        if (toDisk && !await ask(`Restore version ${one.number}?`, "It replaces the file on the disk. If that file differs, it is stored under Files first.", "Restore")) return;
+        if (toDisk && !await ask(`Restore version ${one.number}?`, "It replaces the file on the disk. If you have changed that file, capsa first saves its current version under Files, in “before-restore”.", "Restore")) return;
         const stored = await call("POST", "/copies", { source: key, version: one.id, to: key });
         if (toDisk) {
           await call("POST", "/local/backups/restore", { key, at: "now", into: null, wait: true });
@@ -68,7 +68,7 @@ export function openDetails(entry, remove) {
     holders.replaceChildren(...found.holders.map((one) => {
       const where = one.here ? "This computer" : one.name;
       const part = one.blocks !== null && one.blocks < found.blocks ? `has ${Math.floor((100 * one.blocks) / found.blocks)} %` : "";
-      const fresh = one.blocks === null ? `off; had a copy ${one.known ? ago(one.known) : "before"}` : "checked just now";
+      const fresh = one.blocks === null ? `offline; had a copy ${one.known ? ago(one.known) : "before"}` : "checked just now";
       return h("li", { class: one.blocks === null ? "off" : null }, icon(one.blocks === null ? "clock" : "check"),
         h("div", {}, h("span", {}, where, one.zone && h("span", { class: "quiet" }, ` (${one.zone})`)), h("span", { class: "quiet" }, [part, fresh].filter(Boolean).join(", "))));
     }));

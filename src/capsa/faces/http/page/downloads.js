@@ -18,6 +18,6 @@ export async function download(entries, options = {}) {
     made = await call("GET", `/archives/${made.id}`);
   }
   const lasting = { kind: "bad", seconds: 86400 };
-  if (made.state === "failed") notify(`${made.name} broke off: ${made.problem}`, { ...lasting, label: "Download the rest", action: () => download(entries, { ...options, lenient: true }).catch(notifyProblem) });
+  if (made.state === "failed") notify(`${made.name} was interrupted: ${made.problem}`, { ...lasting, label: "Download the rest", action: () => download(entries, { ...options, lenient: true }).catch(notifyProblem) });
   else if (made.left_out) notify(`${made.name} is incomplete. A text file in the archive says what is missing, and why.`, lasting);
 }

@@ -38,10 +38,10 @@ function choose() {
     h("h1", {}, "Keep your files safe"),
     h("p", { class: "lead" }, "Your files are copied, encrypted, to a disk of your own or to the computers of people you trust. If your computer is lost, you can recover everything. There is no company in between."),
     h("div", { class: "ways" },
-      card("#/disk", "disk", "Just me, with a disk", "Back up to a USB disk, a share or a bucket. You can invite people later."),
-      card("#/new", "home", "I am the first", "Begin, then invite a friend or your family."),
+      card("#/disk", "disk", "Just me, with a disk", "Back up to a USB disk, a network drive or cloud storage. You can invite people later."),
+      card("#/new", "home", "Start a new network", "Then invite friends or family, to keep copies for each other."),
       card("#/join", "people", "I was invited", "You have an invite from somebody: text, a file, or a code to scan."),
-      card("#/lost", "again", "I lost my computer", "Bring everything back, with your 24 recovery words."),
+      card("#/lost", "again", "I lost my computer", "Recover all your files, with your 24 recovery words."),
       card("#/another", "plus", "Another computer of mine", "Use your files here, too, with your 24 recovery words.")),
     h("p", { class: "quiet" }, "This takes about two minutes. Nothing is stored or sent before you say so."));
 }
@@ -54,7 +54,7 @@ function withDisk(known) {
     h("h1", {}, "Just me, with a disk"),
     h("p", { class: "lead" }, "Next, you choose the disk and the folders to back up, and print your recovery words."),
     askAboutOthers(form("Continue", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings }),
-      nameField("name", "Your name", "It is printed on your recovery page, and seen by people whom you invite later.", { autocomplete: "given-name", autofocus: true })), false));
+      nameField("name", "Your name", "It is printed on your recovery kit, and seen by people whom you invite later.", { autocomplete: "given-name", autofocus: true })), false));
 }
 
 function begin(known) {
@@ -64,7 +64,7 @@ function begin(known) {
   const choices = Object.entries(HOMES).map(([count, label]) => h("label", {},
     h("input", { type: "radio", name: "homes", value: count, checked: count === String(typed.homes ?? 2), onchange: () => { remember({ homes: count }); explain(); } }), label));
   return h("section", { class: "steps" },
-    h("h1", {}, "Begin"),
+    h("h1", {}, "Start a new network"),
     form("Set up capsa", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings, homes: Number(typed.homes ?? 2) }),
       ownName(),
       h("fieldset", { "aria-describedby": "homes-note" }, h("legend", {}, "How many households will take part, including yours?"), h("div", { class: "choices" }, choices), note)));

@@ -74,7 +74,7 @@ export async function show(_place, main) {
     const ready = left.filter((folder) => !folder.refusal && !isActive(jobs.get(folder.key)));
     folders.fill(replaced && !left.length,
       h("p", {}, left.length ? "Each comes back as it was at its last whole backup, and is then backed up as before. No file on this computer is overwritten."
-        : [...own, ...unscheduled].some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length || unscheduled.length ? "Your folders are back." : replaced ? "No backed-up folder waits. All that you have stored is under Files." : "They appear here next."),
+        : [...own, ...unscheduled].some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length || unscheduled.length ? "Your folders are back." : replaced ? "No folder is waiting to be restored. Everything that you have stored is under Files." : "They appear here next."),
       h("ul", { class: "items" }, own.map(folderRow), unscheduled.map(unscheduledRow)),
       ready.length > 0 && h("p", {}, button("Restore my folders", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
@@ -162,7 +162,7 @@ function step(heading) {
 
 function computerRow(computer, folders, leads, again) {
   const name = computer.name || "A computer without a name";
-  const state = computer.revoked ? "shut out" : computer.answers ? "it is on now" : computer.seen ? `last seen ${ago(computer.seen)}` : "it does not answer";
+  const state = computer.revoked ? "revoked" : computer.answers ? "online" : computer.seen ? `last seen ${ago(computer.seen)}` : "offline";
 
   async function replace() {
     const { loss } = computer.revoked ? {} : await call("POST", "/revocations/preview", { id: computer.node });

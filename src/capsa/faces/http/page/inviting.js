@@ -13,11 +13,11 @@ export const makeInvite = () => call("POST", "/invites", { expires: "14d" });
 export async function copyText(text, field) {
   try {
     await navigator.clipboard.writeText(text);
-    notify("Copied. Paste it where only that person reads it.");
+    notify("Copied. Send it in a private message.");
   } catch {
     field.value = text;
     field.select();
-    notify("Copy the marked text.");
+    notify("Copy the selected text.");
   }
 }
 
@@ -51,7 +51,7 @@ function show(place, { invite, expires }) {
       button("Copy", () => copyText(invite, field), { look: "primary" }),
       navigator.share && button("Send", () => navigator.share({ text: invite }).catch(() => {}), { picture: "share" }),
       h("a", { class: "button", href: file, download: "capsa-invite.txt" }, "Save as a file"),
-      button("Another one", () => { forgetInvite(); showInvite(place); }, { look: "plain" })),
+      button("Make another invite", () => { forgetInvite(); showInvite(place); }, { look: "plain" })),
     h("p", { class: "note" }, `It lets one person join, until ${day(expires)}. Send it over a private channel. They open capsa, choose “I was invited”, and paste it, or scan the code.`))));
   drawCode(code, invite, "The invite as a code to scan").catch(notifyProblem);
 }

@@ -28,7 +28,7 @@ export async function show(_place, main) {
   const keeping = h("section", { "aria-label": "What is kept" });
   const people = new People(status, () => look());
   main.append(
-    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Paste a card", pasteCard), button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
+    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Reconnect a member", pasteCard), button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
     h("div", { class: "sheet" }, ground, answer), ways, list, people.place, keeping);
 
   const here = status.node;
@@ -65,15 +65,15 @@ export async function show(_place, main) {
   function describe(node) {
     if (node.node === here) return "this computer";
     if (node.state !== "alive" && node.away_until) return `away until ${until(node.away_until)}`;
-    if (node.state === "alive") return node.owner === status.owner ? "yours, too" : "";
-    return node.seen ? `off since ${since(node.seen)}` : "not seen yet";
+    if (node.state === "alive") return node.owner === status.owner ? "also yours" : "";
+    return node.seen ? `offline since ${since(node.seen)}` : "not seen yet";
   }
 
   function showHouse(house) {
-    const name = house.name || `${house.nodes[0].name}'s`;
+    const name = house.name || `${house.nodes[0].name}'s household`;
     return h("section", { class: "home" }, h("h2", {}, name),
       h("ul", {}, house.nodes.map((node) => h("li", { "data-node": node.node, class: node.state === "alive" ? null : "off" },
-        h("strong", {}, node.name), h("span", { class: "state" }, describe(node) || "there now"),
+        h("strong", {}, node.name), h("span", { class: "state" }, describe(node) || "online"),
         h("span", { class: "room" }, roomOf(node)), h("span", { class: "rate" }),
         house.nodes.length > 1 && asking("What if it is lost?", `What if the computer of ${node.name} is lost?`, aloneOf(node))))),
       asking(house.nodes.length > 1 ? "What if all are lost?" : "What if it is lost?", `What if ${name} is lost?`, house));

@@ -144,7 +144,7 @@ class Past {
     this.body.classList.remove("stale");
     if (!all.length) {
       this.rows.clear();
-      this.body.replaceChildren(empty("folder", "This folder was not there, or empty"));
+      this.body.replaceChildren(empty("folder", "This folder was empty, or did not exist"));
       return;
     }
     if (!this.rows.element.isConnected) this.body.replaceChildren(this.rows.element);

@@ -66,6 +66,6 @@ function nameOf({ name, since: begun }, person, own, here) {
 
 function stateOf({ state, seen }, here, away) {
   if (away) return `away until ${until(away)}`;
-  if (here || state === "alive") return "there now";
+  if (here || state === "alive") return "online";
   return seen ? `last seen ${since(seen)}` : "not seen yet";
 }

@@ -24,7 +24,7 @@ export function placeFields(note) {
     button(localName(path), () => take(path), { picture: "disk", title: path }))), () => {}); // the path can be typed
   return {
     element: h("div", { class: "place" }, h("label", { for: "place", class: "asked" }, "Folder on the disk"), input, disks,
-      h("p", { class: "note", id: "place-note" }, `${note} For a bucket, type s3://BUCKET/PREFIX.`), service),
+      h("p", { class: "note", id: "place-note" }, `${note} For cloud storage, type its S3 bucket as s3://BUCKET/PREFIX.`), service),
     read: () => ({ place: input.value, ...Object.fromEntries(service.hidden ? [] : [...service.querySelectorAll("input")].map(({ name, value }) => [name, value.trim()])) }),
   };
 }

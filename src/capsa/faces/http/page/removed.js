@@ -35,7 +35,7 @@ export async function show(folder, main, after = "") {
     const name = bare(row.key.slice(folder.length));
     const isFolder = row.key.endsWith("/");
     const left = row.until && span(Math.ceil((Date.parse(row.until) - Date.now()) / HOUR_MS) * 3600);
-    const facts = [isFolder && count(row.files, "file"), size(row.size), row.removed && `removed ${ago(row.removed)}`, left && `for at least ${left} more`, row.state === "partly" && "not all of it is left", row.state === "unknown" && "could not be checked"];
+    const facts = [isFolder && count(row.files, "file"), size(row.size), row.removed && `removed ${ago(row.removed)}`, left && `for at least ${left} more`, row.state === "partly" && "partly deleted", row.state === "unknown" && "could not be checked"];
     return h("li", {}, draw(isFolder ? "folder" : "file"),
       h("div", {}, isFolder && row.files ? h("a", { class: "name", href: `#/removed/${encodeURIComponent(row.key)}` }, name) : h("span", { class: "name" }, name),
         h("span", { class: "quiet" }, facts.filter(Boolean).join(" · "))),

@@ -13,7 +13,7 @@ export async function openRestore(key, { home, snapshot }) {
     h("p", {}, snapshot
       ? `It comes back as it was on ${dayAndTime(made.created)}.`
       : "It comes back as it was last backed up. For a file that was deleted before that, go to Earlier days."),
-    choice("radio", "where", "To where it was", "Files that differ now are stored under Files first, then replaced. What you added since stays.", { value: "home", checked: true }),
+    choice("radio", "where", "To the original location", "Files that you have changed since are replaced. capsa first saves their current versions under Files, in “before-restore”. New files are kept.", { value: "home", checked: true }),
     choice("radio", "where", "Into another folder", "No file on this computer is replaced.", { value: "other" }));
   const into = where === "other" ? await chooseLocal(`Restore ${key} into`, "Restore here") : null;
   if (where !== "home" && !into) return;
@@ -37,7 +37,7 @@ export function jobLines(job) {
   const line = {
     waiting: () => h("p", {}, "Waiting …"),
     running: () => h("p", {}, `${progress?.size ? `${size(progress.size)} so far` : "Comparing the files"}. You may close this page.`),
-    done: () => h("p", { class: "good" }, progress.files ? `Restored ${count(progress.files, "file")} to ${progress.folder}.` : `${progress.folder} was as in the backup already.`),
+    done: () => h("p", { class: "good" }, progress.files ? `Restored ${count(progress.files, "file")} to ${progress.folder}.` : `${progress.folder} already matches the backup.`),
     failed: () => h("p", { class: "bad" }, problem),
   }[state]();
   return [line, progress?.made && h("p", { class: "note" }, `From the backup of ${dayAndTime(progress.made)}.`), ...notes.map((note) => h("p", { class: "note" }, note)), ...offer ?? []];

@@ -16,14 +16,14 @@ export function waysBack(card) {
   return [button("I lost my computer", go("#/lost"), { look: "primary" }), button("Another computer of mine", go("#/another"))];
 }
 
-export const lost = (known) => comeBack(known, "Bring everything back", "You need your 24 recovery words, and your backup disk or the contact card from your recovery page.");
+export const lost = (known) => comeBack(known, "Recover your files", "You need your 24 recovery words, and your backup disk or the contact card from your recovery kit.");
 export const another = (known) => comeBack(known, "Another computer of yours", "It will show all your files. Your other computers are not affected.");
 
 function comeBack(known, title, lead) {
   typed.computer ??= known.computer;
   const words = checkedField("words", "Your 24 recovery words", lookAtWords, { class: "phrase", autofocus: true, note: "In their order, with or without their numbers." });
   const card = checkedField("card", "The contact card, or an invite", lookAtCard, {
-    codes: true, placeholder: "capsa-card:…", note: "The QR code or the numbered lines of your recovery page. Any member finds a card on their Network page, too.",
+    codes: true, placeholder: "capsa-card:…", note: "The QR code or the numbered lines of your recovery kit. Any member finds a card on their Network page, too.",
   });
 
   const place = placeFields("It has the folder capsa-target in it. Keep the disk plugged in until your folders are back.");
@@ -64,7 +64,7 @@ function comeBack(known, title, lead) {
   }
 
   const questions = form("Find my files", known, make, words.element,
-    h("fieldset", {}, h("legend", {}, "Where are your files?"), where("With other members", false), where("On a disk, or in a bucket", true)), withMembers, onDisk,
+    h("fieldset", {}, h("legend", {}, "Where are your files?"), where("With other members", false), where("On a disk, or in cloud storage", true)), withMembers, onDisk,
     nameField("computer", "A name for this computer", "Such as “new laptop”. Other members see it.", { autocomplete: "off" }));
   useDisk(false);
   card.take(brought);

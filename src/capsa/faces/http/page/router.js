@@ -14,7 +14,7 @@ export const routerLines = ({ map_port: wanted, state, sentence, advice }) => [
 export const otherWays = (hasFailed) => h("details", { class: "unreachable", open: hasFailed }, h("summary", {}, "If neither household can be reached"),
   h("p", {}, "One computer in the network must accept connections from the internet. If neither router allows that, you have three choices:"),
   h("ul", {},
-    h("li", {}, h("strong", {}, "A third computer. "), "Invite a household whose router lets connections in, and enter its contact card under Network, “Paste a card”. Its computer passes on the traffic between the two of you, and cannot read it."),
+    h("li", {}, h("strong", {}, "A third computer. "), "Invite a household whose router lets connections in, and enter its contact card under Network, “Reconnect a member”. Its computer passes on the traffic between the two of you, and cannot read it."),
     h("li", {}, h("strong", {}, "A relay. "), "Run capsa on a small rented server with a public address, and invite it in the same way. It only passes on the encrypted traffic, and need not store anything."),
     h("li", {}, h("strong", {}, "A VPN. "), "Connect both computers with a VPN such as Tailscale or WireGuard, and have capsa advertise the VPN address. No router needs to be changed.")),
   h("p", { class: "note" }, "The Networking guide in the manual has the steps."));
@@ -32,13 +32,13 @@ export function routerButtons({ map_port: wanted, state }) {
   return [asking && turn(asking, state === "failed" ? undefined : true), wanted && turn("Stop asking the router", false)];
 }
 
-export const askHost = (host) => askForm("A name for this house", "Save", (values) => call("PUT", "/router", { host: values.host.trim() }),
+export const askHost = (host) => askForm("Set a host name", "Save", (values) => call("PUT", "/router", { host: values.host.trim() }),
   h("p", {}, "If both households get a new IP address at the same time, their computers can no longer find each other. A dynamic DNS name prevents that, and many routers offer one."),
   field("host", "Host name", { value: host, placeholder: "home.example.net", spellcheck: "false", autofocus: true }));
 
-export const pasteCard = () => askForm("Find a member", "Connect", async ({ card }) => {
+export const pasteCard = () => askForm("Reconnect a member", "Connect", async ({ card }) => {
   const { reached } = await call("POST", "/card", { card });
   if (!reached.length) throw new Error("No member answers at the addresses on this card. capsa keeps trying them.");
   notify(`Connected to ${new Intl.ListFormat("en").format(reached)}.`);
-}, h("p", {}, "If a member's computer is on, but seems off here, its address may have changed. Or somebody whom you invited cannot reach you. Ask for the contact card on their Network page."),
+}, h("p", {}, "If a member's computer is on, but is shown as offline here, its address may have changed. Or somebody whom you invited cannot reach you. Ask for the contact card on their Network page."),
 h("label", { for: "card" }, "Their contact card"), h("textarea", { id: "card", name: "card", class: "mono", required: true, spellcheck: "false", autofocus: true }));

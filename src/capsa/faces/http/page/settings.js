@@ -51,7 +51,7 @@ const space = ({ capacity, used, free, in_bucket }, { copies, holders, suggested
 const line = ({ limit_upload: limit, paused_until: paused }, router) => group("Internet",
   single("Upload limit", limit ? `${Number((limit * 8e-6).toPrecision(3))} Mbit/s` : "None.", "A limit leaves bandwidth for calls and video. Leave the field empty for no limit.",
     "Megabits per second", { type: "number", min: 0.16, max: 1e6, step: "any", required: false, value: limit ? Number((limit * 8e-6).toPrecision(3)) : "" }, (value) => change({ limit_upload: Math.round(value * 125000) })),
-  paused ? row("Pause", h("p", { class: "warn" }, `No copies are sent until ${dayAndTime(paused)}.`), act("Go on now", () => change({ pause: 0 })))
+  paused ? row("Pause", h("p", { class: "warn" }, `No copies are sent until ${dayAndTime(paused)}.`), act("Resume sending", () => change({ pause: 0 })))
     : row("Pause", "Send no copies for a while.", PAUSES.map((hours) => act(count(hours, "hour"), () => change({ pause: hours * 3600 }), { "aria-label": `Pause for ${count(hours, "hour")}` }))),
   row("Router", routerLines(router), routerButtons(router)),
   row("Host name", router.host || "None. With a dynamic DNS name, other members can always find this computer.", act("Change …", () => askHost(router.host), { "aria-label": "Change … Host name" })));

@@ -61,7 +61,7 @@ async function front() {
   const group = (heading, some, ...more) => h("section", {}, h("h2", {}, heading), some.length > 0 && h("ul", { class: "albums" }, some.map(card)), more);
   const others = albums.filter(({ own }) => !own);
   return { mark: JSON.stringify(albums), draw: () => (albums.length
-    ? [group("From the others", others, !others.length && h("p", { class: "quiet" }, "The others publish nothing yet.")), group("From you", albums.filter(({ own }) => own), h("p", {}, adding))]
+    ? [group("From the others", others, !others.length && h("p", { class: "quiet" }, "The others have not published anything yet.")), group("From you", albums.filter(({ own }) => own), h("p", {}, adding))]
     : [empty("people", "No albums yet", "Publish a folder, and all members see it here. What they publish appears here, too. Were you sent a share token (cap)? Paste it into the search under Files.", adding)]) };
 }
 

@@ -13,8 +13,8 @@ export async function openRemoval(person, changed) {
   const lines = (found) => {
     const several = found.leaving.length > 1;
     return [
-      several && `These people are members no longer: ${list(found.leaving.map((one) => one.name))}.`,
-      found.leaving.length > 0 && `${several ? "Their computers" : `${name}'s computers`} can no longer connect to anybody's here.`,
+      several && `These people will no longer be members: ${list(found.leaving.map((one) => one.name))}.`,
+      found.leaving.length > 0 && `${several ? "Their computers" : `${name}'s computers`} can no longer connect to any computer in this network.`,
       found.inviters.length > 0 && `${name} remains a member until ${list(found.inviters)} removes them, too.`,
       found.staying > 0 && `${count(found.staying, "person", "people")} whom ${name} invited will stay.`,
       found.stored > 0 && `Copies that they keep for others are lost${found.kept_by ? ` (about ${size(found.kept_by)} of yours)` : ""}. The other computers make new ones.`,
@@ -45,7 +45,7 @@ function fate(loss) {
 // `leads`: this person can remove everybody, and nobody can remove them.
 export async function openTheft(device, name, leads, changed) {
   const lines = (found) => [
-    "It can no longer connect to anybody's computer here, and fetch no files.",
+    "It can no longer connect to any computer in this network, or fetch files.",
     "The files that you stored from it stay yours.",
     found.stored > 0 && "Copies that it keeps for others are lost. The other computers make new ones.",
   ];

@@ -9,10 +9,10 @@ const TARGETS = "/local/targets";
 const RUNNING = { sync: "Updating", check: "Checking", remove: "Removing", import: "Importing" };
 
 export async function addTarget() {
-  const place = placeFields("Plug in a USB disk, or mount a share. Other files on it are not touched.");
-  const added = await askForm("Add a disk or a bucket", "Use it for backups", ({ name }) => call("POST", TARGETS, { ...place.read(), name }),
-    h("p", {}, "All files of this computer are copied there, encrypted: now, and with every backup."),
-    place.element, field("name", "A name for it", { placeholder: "By default, the name of the folder", maxlength: 60 }));
+  const place = placeFields("Plug in a USB disk, or connect a network drive. Other files on it are not touched.");
+  const added = await askForm("Add a disk or cloud storage", "Use it for backups", ({ name }) => call("POST", TARGETS, { ...place.read(), name }),
+    h("p", {}, "Every folder that you back up is copied there, encrypted: now, and with every backup."),
+    place.element, field("name", "Name (optional)", { placeholder: "By default, the name of the folder", maxlength: 60 }));
   if (added?.new && added.size) notify(`The ${size(added.size)} that are stored already are copied to ${added.target.name} now.`);
 }
 
@@ -47,7 +47,7 @@ function card(target, job) {
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${target.name}`, disabled: job?.state === "running", ...options });
   const sync = (check) => () => call("POST", `${TARGETS}/sync`, { name: target.id, check });
   return sheet("disk", target.name, h("p", { class: "quiet" }, target.location), targetLines(target, job),
-    h("p", { class: "note" }, `This computer has ${size(target.size)} there. Deleted files stay on it for ${count(target.bin_days, "day")} longer.`),
+    h("p", { class: "note" }, `This computer's backups take ${size(target.size)} on it. Deleted files stay on it for ${count(target.bin_days, "day")} longer.`),
     h("p", { class: "actions" }, act("Update now", sync(false), { picture: "upload" }), act("Check and repair", sync(true)), act("Remove …", () => removeTarget(target), { look: "plain" })));
 }
 
@@ -62,13 +62,13 @@ export const targetJobs = async () => new Map((await call("GET", `${TARGETS}/job
 // Return the part of Backups that lists the targets, and those `left` behind by a lost computer. Only somebody with `others` in the network can import.
 export function targetCards(targets, left, jobs, others) {
   return [
-    h("h2", {}, "Disks and buckets"),
+    h("h2", {}, "Disks and cloud storage"),
     ...targets.map((target) => card(target, jobs.get(target.id))),
     ...left.map((target) => leftBehindCard(target, jobs.get(target.id))),
     sheet("plus", targets.length ? "Add another disk" : "Back up to a disk, too",
-      h("p", {}, "A USB disk, a share or a bucket gets a complete, encrypted copy. With it, your 24 recovery words bring everything back. You can rotate several disks."),
+      h("p", {}, "A USB disk, a network drive or cloud storage (an S3 bucket) gets a complete, encrypted copy. With it, your 24 recovery words bring everything back. You can rotate several disks."),
       jobs.has("") && jobLine(jobs.get("")),
-      h("p", { class: "actions" }, button("Add a disk or a bucket …", doing(addTarget), { look: targets.length || others ? "" : "primary" }),
+      h("p", { class: "actions" }, button("Add a disk or cloud storage …", doing(addTarget), { look: targets.length || others ? "" : "primary" }),
         others && button("Import a member's disk …", doing(importTarget), { look: "plain" }))),
   ];
 }

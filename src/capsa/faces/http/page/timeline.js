@@ -24,8 +24,8 @@ export class TimeLine {
     this.about = h("p", { class: "quiet" });
     this.slider = h("input", { type: "range", min: 0, max: last, "aria-label": "Move through the days", oninput: () => this.slide() });
     this.field = h("input", { type: "date", min: first, max: dateOf(days[last].created), "aria-label": "Choose a day", onchange: () => this.choose() });
-    this.before = iconButton("back", "The snapshot before", () => go(this.index - 1));
-    this.behind = iconButton("next", "The next snapshot", () => go(this.index + 1));
+    this.before = iconButton("back", "Previous snapshot", () => go(this.index - 1));
+    this.behind = iconButton("next", "Next snapshot", () => go(this.index + 1));
     this.element = h("div", { class: "line" },
       h("div", { class: "when" }, icon("clock"), h("div", { role: "status" }, this.heading, this.about),
         h("div", { class: "steps" }, this.before, this.field, this.behind)),

@@ -31,7 +31,7 @@ export function showUploads(corner) {
   const again = iconButton("again", "Try all again", () => queue.retry());
   const fold = iconButton("minus", "Hide the files", () => { open = false; draw(); });
   const unfold = iconButton("plus", "Show the files", () => { open = true; draw(); });
-  const giveUp = iconButton("close", "Give up", () => { queue.cancel(); queue.clear(); draw(); });
+  const giveUp = iconButton("close", "Cancel the uploads", () => { queue.cancel(); queue.clear(); draw(); });
   const close = iconButton("close", "Close", () => { queue.clear(); draw(); });
   const tools = h("div", { class: "actions" }, pause, resume, again, fold, unfold, giveUp, close);
   const rows = new WeakMap();
@@ -117,6 +117,6 @@ async function offerRest(corner) {
     h("ul", {}, records.slice(0, 5).map(({ key, size: all }) => h("li", {}, h("div", {}, h("span", { class: "name" }, nameOf(key)),
       h("span", { class: "quiet" }, there.has(key) ? `${size(there.get(key))} of ${size(all)} are here` : size(all))))),
     records.length > 5 && h("li", { class: "quiet" }, `and ${count(records.length - 5, "more", "more")}`)),
-    h("div", { class: "actions" }, button("Resume", () => { end(); goOn(records); }, { look: "primary" }), button("Forget them", () => { end(); forget(records); })));
+    h("div", { class: "actions" }, button("Resume", () => { end(); goOn(records); }, { look: "primary" }), button("Discard these uploads", () => { end(); forget(records); })));
   corner.append(panel);
 }

@@ -21,8 +21,8 @@ export function openViewer({ next = () => null, go, remove, close }) {
     const to = entry && next(entry, by);
     if (to) go(to);
   };
-  const before = iconButton("back", "The file before", () => step(-1), { class: "bare before" });
-  const behind = iconButton("next", "The next file", () => step(1), { class: "bare behind" });
+  const before = iconButton("back", "Previous file", () => step(-1), { class: "bare before" });
+  const behind = iconButton("next", "Next file", () => step(1), { class: "bare behind" });
   const dialog = h("dialog", { class: "viewer", "aria-labelledby": "shown-name" }, h("header", {}, h("div", {}, name, about), tools), before, stage, behind);
   dialog.addEventListener("cancel", (event) => { event.preventDefault(); close(); });
   dialog.addEventListener("keydown", (event) => {

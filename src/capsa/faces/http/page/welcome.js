@@ -108,7 +108,7 @@ function people() {
 
 // The way in when only this house can be reached.
 const callBack = () => [
-  h("p", {}, "Is their computer on, and nothing happens? Send them your contact card. They choose Paste a card under Network, and their computer calls yours."),
+  h("p", {}, "Is their computer on, and nothing happens? Send them your contact card. They choose Reconnect a member under Network, and their computer calls yours."),
   button("Contact card", openCard),
 ];
 
