@@ -1,11 +1,12 @@
 // Numbers and times as people say them.
 
-const UNITS = ["bytes", "KB", "MB", "GB", "TB", "PB"];
+const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"];
 
+// A size in the same form as at the command line: `999 B`, `21.5 MB`, `340 kB`.
 export function size(bytes) {
   let unit = 0;
   for (; bytes >= 999.5 && unit < UNITS.length - 1; unit++) bytes /= 1000;
-  return unit === 0 ? count(bytes, "byte") : `${bytes < 9.95 ? bytes.toFixed(1) : Math.round(bytes)} ${UNITS[unit]}`;
+  return `${unit === 0 || bytes >= 100 ? Math.round(bytes) : bytes.toFixed(1)} ${UNITS[unit]}`;
 }
 
 const NAMED_MAX = 8;
@@ -28,7 +29,7 @@ export function ago(moment, now = Date.now()) {
   return seconds < 60 ? "just now" : `${span(seconds)} ago`;
 }
 
-const DAY = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", year: "numeric" });
+const DAY = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "long", year: "numeric" });
 const TIME = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit" });
 
 export const day = (moment) => DAY.format(new Date(moment));
@@ -39,14 +40,14 @@ const IN_FULL = new Intl.DateTimeFormat("en-GB", { weekday: "long", day: "numeri
 export const dayInFull = (moment) => IN_FULL.format(new Date(moment));
 export const timeOf = (moment) => TIME.format(new Date(moment));
 
-const SOON = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const SOON = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "long" });
 
 // Until when something is so; without the year where only one can be meant.
 export const until = (moment, now = Date.now()) => (new Date(moment) - now < 300 * 86400000 ? SOON.format(new Date(moment)) : day(moment));
 
 const WEEKDAY = new Intl.DateTimeFormat("en-GB", { weekday: "long" });
 
-// Since when something is so: `18:05`, `yesterday`, `Tuesday`, `3 Dec 2026`.
+// Since when something is so: `18:05`, `yesterday`, `Tuesday`, `3 December 2026`.
 export function since(moment, now = new Date()) {
   const then = new Date(moment);
   const days = Math.round((new Date(now).setHours(0, 0, 0, 0) - new Date(then).setHours(0, 0, 0, 0)) / 86400000);
