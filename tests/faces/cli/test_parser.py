@@ -92,7 +92,10 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         parse(["--help"])
     assert ended.value.code == 0
     text = capsys.readouterr().out
-    listed = {line.split()[0] for line in text.splitlines() if line.startswith("  ") and line.split()}
+    usual, others = (section.splitlines()[1:] for section in text.split("\n\n")[2:4])
+    assert {line.split()[0] for line in usual} | set("".join(others).replace(",", "").split()) == set(SUMMARIES)
+    assert len(text.splitlines()) <= 32
+    listed = {line.split()[0] for line in help_on(None).splitlines() if line.startswith("  ") and line.split()}
     assert set(SUMMARIES) <= listed
 
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import argparse
 import re
+import sys
 from collections.abc import Container, Iterable, Sequence
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from capsa.errors import UsageError
 from capsa.faces.cli.argument_order import arranged, known_options
-from capsa.faces.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES
+from capsa.faces.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES, USUAL_OPTIONS
 from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import add_common
 
@@ -48,6 +49,12 @@ class _WholeParser(Parser):
 
         return overview()
 
+    def print_help(self, file: Any = None) -> None:
+        """Answer `--help` with the short overview."""
+        from capsa.faces.cli.manual.help_text import short_overview
+
+        self._print_message(short_overview(), file or sys.stdout)
+
 
 class _CommandParser(Parser):
     """The parser of one command, which is explained when asked for."""
@@ -69,6 +76,13 @@ class _CommandParser(Parser):
         else:
             self.description, self.epilog = describe(name), show_actions(self) + show_examples(name)
         return super().format_help()
+
+    def print_help(self, file: Any = None) -> None:
+        """Answer `--help`: briefly, if the command has many options."""
+        from capsa.faces.cli.manual.help_text import short_help
+
+        name = self.prog.removeprefix("capsa ")
+        self._print_message(short_help(name, self) if name in USUAL_OPTIONS else self.format_help(), file or sys.stdout)
 
 
 def parse(argv: Sequence[str]) -> argparse.Namespace:
@@ -140,7 +154,7 @@ def nearest(word: str, known: Iterable[str]) -> str:
 
 
 def help_on(name: str | None, action: str | None = None) -> str:
-    """Return the output of `--help` for all commands, for one, or for an action such as `add` of `access`.
+    """Return the full help for all commands, for one, or for an action such as `add` of `access`.
 
     Raises `UsageError` if the command has no such action.
     """

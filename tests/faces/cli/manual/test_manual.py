@@ -80,6 +80,17 @@ def test_help_of_a_command_is_what_its_option_prints(capsys: pytest.CaptureFixtu
     assert "usage: capsa get" in said
 
 
+def test_the_short_help_of_backup_begins_with_the_disk_and_names_every_option(capsys, monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    assert main(["backup", "--help"]) == 0
+    said = capsys.readouterr().out
+    named = re.findall(r"--[a-z-]+", said)
+    assert named[0] == "--to"
+    assert all(set(argument.flags) & set(named) for argument in arguments_of("backup") if argument.flags)
+    assert len(said.splitlines()) <= 48
+    assert "'capsa help backup'" in said
+
+
 def test_without_a_command_the_first_steps_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
     assert main([]) == Exit.USAGE
     listed = re.findall(r"^  capsa (\S+)", capsys.readouterr().err, re.MULTILINE)

@@ -22,7 +22,7 @@ PURPOSES: Final = {
         "recover": "recover your keys and stored files on a new computer",
     },
     "getting started": {
-        "init": "create your keys and a new network",
+        "init": "create your keys and your recovery words",
         "join": "join a network with an invite",
         "target": "manage backup targets: disks, network shares and S3 buckets",
         "resume": "restore a lost computer's folders, and resume their backups",
@@ -98,6 +98,10 @@ FIRST_STEPS: Final = (
     ("recover", "get your backups back on a new computer"),
 )
 """The commands that a newcomer needs, in the order of use. `capsa` prints them when it is run without a command."""
+USUAL_COMMANDS: Final = ("init", "backup", "status", "snapshots", "restore", "recover", "put", "get", "invite", "web")
+"""The commands that `capsa --help` explains. It only names the others, which `capsa help` explains, too."""
+USUAL_OPTIONS: Final = {"backup": ("--to", "--daily", "--exclude", "--local-copy", "--dry-run", "--list", "--stop")}
+"""For each command with many options, those that its `--help` explains. `capsa help COMMAND` explains all of them."""
 FORMER_NAMES: Final = {"meant": "acknowledge"}
 """Names of commands in earlier releases, which still work, and today's name of each."""
 

@@ -23,7 +23,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Print what `--help` says, of a command or of all."""
+    """Print the full help of a command, or the list of all commands."""
     text = help_on(known_command(options.topic), options.subtopic)
     screen.document({"command": options.topic, "help": text})
     screen.result(text.rstrip("\n"))

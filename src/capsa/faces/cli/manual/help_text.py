@@ -7,7 +7,7 @@ import shutil
 import textwrap
 from typing import Any, Final
 
-from capsa.faces.cli.commands import FIRST_STEPS, PURPOSES, SUMMARIES
+from capsa.faces.cli.commands import FIRST_STEPS, PURPOSES, SUMMARIES, USUAL_COMMANDS, USUAL_OPTIONS
 from capsa.faces.cli.exits import MEANINGS
 from capsa.faces.cli.loader import load
 
@@ -69,6 +69,43 @@ def overview() -> str:
     return "\n".join(lines) + "\n"
 
 
+def short_overview() -> str:
+    """Explain the usual commands, and name all others."""
+    column = max(map(len, USUAL_COMMANDS)) + 2
+    usual = [_hanging(f"  {name:{column}}", SUMMARIES[name]) for name in USUAL_COMMANDS]
+    others = _hanging("  ", ", ".join(sorted(SUMMARIES.keys() - USUAL_COMMANDS)))
+    sections = (
+        _hanging("usage: capsa ", _USAGE),
+        _filled(_DESCRIPTION),
+        "\n".join(["usual commands:", *usual]),
+        f"other commands:\n{others}",
+        _filled(f"'capsa help' lists all commands by purpose, and the exit statuses. {_MORE}"),
+    )
+    return "\n\n".join(sections) + "\n"
+
+
+def short_help(name: str, parser: argparse.ArgumentParser) -> str:
+    """Explain a command's `USUAL_OPTIONS`, with the examples that use no others, and name the other options."""
+    usual = USUAL_OPTIONS[name]
+    operands = [each for each in parser._actions if not each.option_strings]
+    shown = (each for each in parser._actions if each.option_strings and each.help != argparse.SUPPRESS)
+    options = {max(each.option_strings, key=len): each for each in shown}
+    others = options.keys() - usual
+    formatter = HelpFormatter(f"{parser.prog} [OPTIONS]")
+    formatter.add_usage(None, operands, [])
+    formatter.add_text(_filled(paragraphs(name)[0]))
+    formatter.start_section("usual arguments")
+    formatter.add_arguments([*operands, *(options[flag] for flag in usual)])
+    formatter.end_section()
+    sections = (
+        formatter.format_help().rstrip(),
+        _list_examples([(typed, does) for typed, does in load(name).examples if others.isdisjoint(typed.split())]),
+        f"other options:\n{_hanging('  ', ', '.join(sorted(others)))}",
+        _filled(f"'capsa help {name}' explains the command in full, with all options."),
+    )
+    return "\n\n".join(sections) + "\n"
+
+
 def describe(name: str) -> str:
     """Return the beginning of a command's help: what it is for."""
     return "\n\n".join(map(_filled, paragraphs(name)))
@@ -105,6 +142,10 @@ def show_actions(parser: argparse.ArgumentParser) -> str:
 def show_examples(name: str, action: str = "") -> str:
     """Return the end of a command's help: its examples, or only those of one of its actions."""
     examples = [(typed, does) for typed, does in load(name).examples if f" {name} {action}" in f"{typed} "]
+    return _list_examples(examples)
+
+
+def _list_examples(examples: list[tuple[str, str]]) -> str:
     shown = [f"  {typed}\n{_hanging('      ', does)}" for typed, does in examples]
     return "examples:\n" + "\n".join(shown) if shown else ""
 
