@@ -22,7 +22,6 @@ from tests.walks.results import answers, same_tree, the_phrase
 from tests.walks.walking import Walker, by_night, walking
 
 pytestmark = pytest.mark.big
-DEFAULT_COPIES = {r"Copies on other computers \[1\]: ": ""}
 DOCUMENTS = {
     "letter.txt": b"Salve!\n",
     "draft.tmp": b"not to be kept\n",
@@ -83,7 +82,7 @@ def answers_to_recover(walker: Walker) -> dict[str, str]:
 
 @pytest.mark.parametrize("blocks", [walk("first backup"), walk("disk")], ids=["README", "guide"])
 def test_a_disk_and_the_words_bring_a_folder_back(walker, street, media, blocks):
-    ann = add(walker, plug_in(with_documents(street.machine("ann", answers("ann") | DEFAULT_COPIES)), media))
+    ann = add(walker, plug_in(with_documents(street.machine("ann", answers("ann"))), media))
     walker.walk([block for block in blocks if block.on == "ann"])
     shutil.rmtree(ann / ".local")
     new = add(walker, plug_in(street.machine("new laptop", answers_to_recover(walker)), media))
@@ -92,7 +91,7 @@ def test_a_disk_and_the_words_bring_a_folder_back(walker, street, media, blocks)
 
 
 def test_a_friend_who_joins_gets_a_copy_of_the_first_backup(walker, street, media):
-    add(walker, plug_in(with_documents(street.machine("ann", answers("ann") | DEFAULT_COPIES)), media))
+    add(walker, plug_in(with_documents(street.machine("ann", answers("ann"))), media))
     add(walker, street.machine("ben", answers("ben")))
     walker.walk([*walk("first backup")[:1], *walk("a friend joins")])
     type_all(walker, "ann", "capsa peers # until Ben is alive", "capsa wait", "capsa info Documents/letter.txt")

@@ -146,7 +146,7 @@ def test_a_program_without_a_console_gives_its_children_an_invisible_one():
         assert process.communicate()[0].strip() == b"True"
 
 
-def test_init_at_a_console_asks_for_the_copies_and_notes_that_the_words_were_shown(tmp_path):
+def test_init_at_a_console_asks_nothing_and_notes_that_the_words_were_shown(tmp_path):
     code = f"""
 from capsa.faces.cli import main
 from capsa.platform.windows.console import ConsoleDialogue
@@ -154,7 +154,7 @@ ConsoleDialogue.write = lambda self, prompt: (os.write(1, prompt), press("1\\r")
 sys.stdin, sys.stdout = open("CONIN$"), open(os.open("CONOUT$", os.O_RDWR), "w")
 sys.exit(main(["--home", {str(tmp_path)!r}, "init", "--no-passphrase"]))
 """
-    assert run(code) == ["Copies on other computers [1]: 1"]
+    assert run(code) == []
     assert read_note(tmp_path, WORDS_FILE) == SHOWN
 
 

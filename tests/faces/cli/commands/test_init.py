@@ -1,8 +1,9 @@
-"""`init` asks a person for the number of copies, and notes whether the recovery words were printed."""
+"""`init` asks a person only for a passphrase, and notes whether the recovery words were printed."""
 
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from contextlib import redirect_stdout
 from pathlib import Path
@@ -22,19 +23,32 @@ def copies_in(home):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("answers", "copies"), [([""], 1), (["two", "65", "2"], 2)])
-def test_a_person_is_asked_for_the_number_of_copies(tmp_path, answers, copies):
-    with AtTerminal(tmp_path / "home", "init", "--no-passphrase") as terminal:
-        for answer in answers:
-            terminal.expect("Copies on other computers [1]: ")
+@pytest.mark.parametrize("consent", ["y", ""])
+def test_a_person_gets_one_copy_and_may_do_without_a_passphrase(tmp_path, consent):
+    with AtTerminal(tmp_path / "home", "init") as terminal:
+        terminal.expect("It is optional")
+        dialogue = [("New passphrase: ", ""), ("unencrypted? [y/N] ", consent)]
+        if not consent:
+            dialogue += [("New passphrase: ", "a secret"), ("New passphrase again: ", "a secret")]
+        for prompt, answer in dialogue:
+            terminal.expect(prompt)
             terminal.type(answer)
         assert terminal.end() == 0
-    assert copies_in(tmp_path / "home") == copies
+    assert copies_in(tmp_path / "home") == 1
+    assert run_well(tmp_path / "home", "status").last["keys"] == ("open" if consent else "locked")
+
+
+@pytest.mark.parametrize(("options", "ids"), [([], 0), (["--verbose"], 3)])
+def test_ids_are_printed_only_on_request(tmp_path, capsys, options, ids):
+    assert main(["--home", str(tmp_path / "home"), "init", *options]) == 0
+    printed = capsys.readouterr().out
+    assert len(re.findall(r"\b[a-z2-7]{52}\b", printed)) == ids
+    assert "capsa up" not in printed
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("how", ["--json", "--quiet", "--copies=3", "no input", "script"])
-def test_scripts_are_not_asked(tmp_path, monkeypatch, how):
+def test_scripts_get_three_copies(tmp_path, monkeypatch, how):
     if how == "script":  # it has the terminal, and runs capsa as its child
         child = "import subprocess; sys.exit(subprocess.call([sys.executable, '-m', 'capsa', *sys.argv[1:]]))"
         monkeypatch.setattr(terminals, "_COMMAND", terminals._COMMAND.replace("sys.exit(main())", child))

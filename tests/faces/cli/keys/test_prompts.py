@@ -41,8 +41,6 @@ def test_a_new_passphrase_is_typed_twice_alike_and_then_asked_for(tmp_path: Path
         for prompt in ("New passphrase: ", "New passphrase again: "):
             terminal.expect(prompt)
             terminal.type(SECRET)
-        terminal.expect("Copies on other computers [1]: ")
-        terminal.type("")
         assert terminal.end() == 0
         assert terminal.echoes()
         assert SECRET not in terminal.shown

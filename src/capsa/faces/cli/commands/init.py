@@ -4,26 +4,27 @@ from __future__ import annotations
 
 import sys
 from argparse import ArgumentParser, Namespace
-from contextlib import closing, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.create import check_is_free, found_network
 from capsa.api.home.folder import note_words_shown
 from capsa.api.results import NewHome, RecoveredHome
-from capsa.api.runtime import ThreadWorkers
-from capsa.core.members.statements import COPIES_MAX, check_name
+from capsa.core.members.statements import check_name
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.prompts import ask_shown, somebody_is_there
+from capsa.faces.cli.keys.prompts import somebody_is_there
 from capsa.faces.cli.options import PASSPHRASE, add_keys
 from capsa.faces.cli.output import Screen, is_terminal
-from capsa.faces.cli.runner import run
 from capsa.platform.terminal import is_null_device, may_be_started_by_hand
 
 _WORDS_A_LINE: Final = 6
-_COPIES_UNASKED: Final = 3
+_COPIES_IF_TYPED: Final = 1
+"""The default for a person: the first friend who joins is then enough for complete backups."""
+_COPIES_IN_SCRIPTS: Final = 3
 
 EXPLANATION: Final = (
     "The command prints 24 recovery words. Write them down and keep them secret: you need them to recover your files "
@@ -38,7 +39,8 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
-    parser.add_argument("--copies", metavar="N", help="copies on other computers (default: ask at a terminal, else 3)")
+    parser.add_argument("--copies", metavar="N", help="copies on other computers (default: 1, but 3 in a script)")
+    parser.add_argument("--verbose", action="store_true", help="also print the ids of the owner, network and node")
     add_keys(parser, making=True)
 
 
@@ -49,27 +51,19 @@ def main(options: Namespace, screen: Screen) -> None:
     name = check_name(options.name)  # before the passphrase is asked for
     passphrase = new_passphrase(options, screen)
     if copies is None:
-        copies = run(_ask_for_copies(screen)) if _was_typed(screen) else _COPIES_UNASKED
-    show_new_home(found_network(root, name=name, passphrase=passphrase, copies=copies), screen)
-    screen.say("\nBack up to a disk with 'capsa backup FOLDER --to DISK'; 'capsa recover --from DISK' reads it later.")
-    screen.say("To keep copies at friends, start the node with 'capsa up'; then invite them with 'capsa invite'.")
+        copies = _COPIES_IF_TYPED if _was_typed(screen) else _COPIES_IN_SCRIPTS
+    show_new_home(
+        found_network(root, name=name, passphrase=passphrase, copies=copies), screen, with_ids=options.verbose
+    )
+    screen.say(advise("\n`capsa kit` makes a page to print, with these words.").text)
+    screen.say(advise("Next, back up a folder to a disk: `capsa backup FOLDER --to DISK`").text)
+    screen.say("To back up with friends, see 'capsa help invite'.")
 
 
 def _was_typed(screen: Screen) -> bool:
     """Whether a person typed this command at a terminal."""
     is_plain = not (screen.json or screen.quiet) and is_terminal(sys.stdin) and is_terminal(sys.stdout)
     return is_plain and may_be_started_by_hand() and somebody_is_there()
-
-
-async def _ask_for_copies(screen: Screen) -> int:
-    screen.say("Each file is copied to other computers: choose 1 for two households or a backup disk, 2 for three")
-    screen.say("households, and 3 for more. You can change the number later with 'capsa copies'.")
-    with closing(ThreadWorkers()) as workers:
-        while True:
-            answer = await ask_shown("Copies on other computers [1]: ", workers, instead="Give --copies.") or "1"
-            if answer in map(str, range(COPIES_MAX + 1)):
-                return int(answer)
-            screen.say(f"Type a number from 0 to {COPIES_MAX}.")
 
 
 def note_printed(root: Path) -> None:
@@ -87,16 +81,18 @@ def free_place(options: Namespace) -> Path:
     return root
 
 
-def show_new_home(home: NewHome, screen: Screen, **more: object) -> None:
+def show_new_home(home: NewHome, screen: Screen, *, with_ids: bool = True, **more: object) -> None:
     """Show what was made, with the recovery words; `--json` has `more`."""
     screen.document({**ids_of(home), "phrase": home.phrase, **more})
-    show_ids(home, screen)
+    if with_ids:
+        show_ids(home, screen)
+    else:
+        screen.result(f"Your keys are in the data directory {home.home}.")
     screen.result("\nThese 24 words bring your files back. Write them down, and keep them secret:\n")
     words = home.phrase.split()
     for start in range(0, len(words), _WORDS_A_LINE):
         screen.result("  " + " ".join(words[start : start + _WORDS_A_LINE]))
     note_printed(Path(home.home))
-    screen.say("\nWhen others have joined, 'capsa kit' makes a page to print, with these words and members' addresses.")
 
 
 def ids_of(home: NewHome | RecoveredHome) -> dict[str, str]:

@@ -19,6 +19,10 @@ from capsa.runtime import Lane, Workers
 NO_PASSPHRASE: Final = "The keys have no passphrase: anyone who can read the data directory can use them."
 _WAYS: Final = f"Give --passphrase-file or {VARIABLE}"
 _WAYS_OF_MAKING: Final = f"{_WAYS}, or --no-passphrase to store the keys unencrypted."
+_PURPOSE: Final = (
+    "A passphrase protects the keys on this computer. It is optional: press Enter for none.",
+    "It is not your 24 recovery words, which bring your files back on any computer.",
+)
 _TRIES: Final = 3
 
 
@@ -74,24 +78,34 @@ def new_passphrase(options: Namespace, screen: Screen) -> str | None:
     if unlocker.has_none:
         return None
 
-    async def find() -> str:
+    async def find() -> str | None:
         with closing(ThreadWorkers()) as workers:
-            passphrases = await unlocker.given(workers)
-            return (
-                check_new_passphrase(passphrases[0]) if passphrases else await ask_new(screen, workers, _WAYS_OF_MAKING)
-            )
+            if passphrases := await unlocker.given(workers):
+                return check_new_passphrase(passphrases[0])
+            return await ask_new(screen, workers, _WAYS_OF_MAKING, is_optional=True) or None
 
     return run(find())
 
 
-async def ask_new(screen: Screen, workers: Workers, ways: str) -> str:
-    """Have a new passphrase typed twice; without a terminal raise `UsageError`, with the other `ways` to give one."""
-    from capsa.faces.cli.keys.prompts import ask_hidden, somebody_is_there
+async def ask_new(screen: Screen, workers: Workers, ways: str, *, is_optional: bool = False) -> str:
+    """Have a new passphrase typed twice; without a terminal raise `UsageError`, with the other `ways` to give one.
+
+    If the passphrase `is_optional`, explain its purpose first, and return an empty string if the user wants none.
+    """
+    from capsa.faces.cli.keys.prompts import ask_hidden, ask_whether, somebody_is_there
 
     if not somebody_is_there():
         raise UsageError("No passphrase was given, and there is no terminal to ask for it.", ways)
+    if is_optional:
+        for line in _PURPOSE:
+            screen.note(line)
     for _ in range(_TRIES):
-        passphrase = check_new_passphrase(await ask_hidden("New passphrase: ", workers))
+        typed = await ask_hidden("New passphrase: ", workers)
+        if is_optional and not typed:  # a stray line break or the end of the input must not decide this
+            if await ask_whether("Store the keys on this computer unencrypted? [y/N] ", workers, instead=ways):
+                return ""
+            typed = await ask_hidden("New passphrase: ", workers)
+        passphrase = check_new_passphrase(typed)
         if await ask_hidden("New passphrase again: ", workers) == passphrase:
             return passphrase
         screen.note("The two passphrases differ.")
