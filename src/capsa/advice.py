@@ -49,7 +49,7 @@ class Advice(Struct, frozen=True):
     web: str = ""
     """The wording for the web UI and for desktop notifications; empty if the advice helps only at a terminal."""
     remedies: tuple[Remedy, ...] = ()
-    """The actions that `text` names, in the same order."""
+    """The actions that `text` recommends, in the same order."""
 
     @classmethod
     def of(cls, hint: Hint) -> Advice:
@@ -93,7 +93,8 @@ def advise(template: LiteralString, /, web: LiteralString | None = None, **value
     text = parts[0].format_map(values)
     for remedy, following in zip(remedies, parts[2::2], strict=True):
         text += _set_off(remedy.command) + following.format_map(values) if following else remedy.command
-    return Advice(text, text if web is None else web.format_map(values), remedies)
+    web_values = {name: value.web if isinstance(value, Advice) else value for name, value in values.items()}
+    return Advice(text, text if web is None else web.format_map(web_values), remedies)
 
 
 def at_terminal(template: LiteralString, /, **values: object) -> Advice:

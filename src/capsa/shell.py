@@ -6,7 +6,9 @@ import re
 import shlex
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final
+from typing import Final, TypeVar
+
+T = TypeVar("T")
 
 _PLAIN: Final = re.compile(r"[\w+=:./\\-]+")
 _ACTIVE_IN_DOUBLE_QUOTES: Final = re.compile('[$`"\u201c-\u201e]')
@@ -48,7 +50,7 @@ def set_variables(values: Mapping[str, str], system: str = sys.platform) -> str:
     return "export " + " ".join(f"{name}={shlex.quote(value)}" for name, value in values.items())
 
 
-def worded(usual: str, *, on_windows: str, system: str = sys.platform) -> str:
+def worded(usual: T, *, on_windows: T, system: str = sys.platform) -> T:
     """Return the wording of a message for this system, if the usual one names something that Windows lacks."""
     return on_windows if system == "win32" else usual
 

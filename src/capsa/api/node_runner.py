@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api import chores
 from capsa.api.health import notifications
 from capsa.api.health.event_log import logged_life
@@ -129,9 +130,13 @@ def completed(given: HomeSettings, root: Path) -> HomeSettings:
     said = {name: value for name in given.__struct_fields__ if (value := getattr(given, name)) is not None}
     options = replace(before, **said)
     if not options.store and (given.store_endpoint or given.store_region or given.store_credentials):
-        raise UsageError("The options of a bucket need the bucket itself.", "Add --store s3://BUCKET/PREFIX.")
+        raise UsageError(
+            "The options of a bucket need the bucket itself.", at_terminal("Add --store s3://BUCKET/PREFIX.")
+        )
     if options.store and (options.capacity if before.store else given.capacity) is None:
-        raise UsageError("A store in a bucket needs a capacity: the service bills by size.", "Add --capacity 500GB.")
+        raise UsageError(
+            "A store in a bucket needs a capacity: the service bills by size.", at_terminal("Add --capacity 500GB.")
+        )
     return replace(options, capacity=available_space(root).free // 2) if options.capacity is None else options
 
 

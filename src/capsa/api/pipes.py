@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from capsa.advice import at_terminal
 from capsa.errors import CapsaError, UsageError, from_os_error
 from capsa.platform.pipes import Wakeable
 from capsa.platform.processes import start_command, terminate
@@ -70,7 +71,8 @@ class CommandOutput:
         if not (data or self._may_be_empty) and EMPTY_OUTPUT.fullmatch(self._start):
             what = "only an empty compressed stream" if self._start else "nothing"
             raise CapsaError(
-                f"{self._name} printed {what}, so nothing is stored.", "If that is intended, add --acknowledge."
+                f"{self._name} printed {what}, so nothing is stored.",
+                at_terminal("If that is intended, add --acknowledge."),
             )
         return data
 

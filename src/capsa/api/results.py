@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeAlias, TypeVar
 from msgspec import Struct, field
 from msgspec.structs import astuple
 
+from capsa.advice import Advice
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies import counts
 from capsa.core.catalog.entries import VersionEntry
@@ -297,6 +298,8 @@ class OtherTarget(Struct, frozen=True):
     sentence: str
     advice: str
     """The commands that continue with the target or forget it; empty while it is updated `elsewhere`."""
+    full_advice: Advice = Advice()
+    """The `advice` as data, with its remedies."""
 
     @property
     def is_left_behind(self) -> bool:

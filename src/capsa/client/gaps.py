@@ -59,7 +59,7 @@ class GapLog:
         may_be_foreign = isinstance(error, NotStoredError) and self._has_other_members
         for sentence in (_OTHER_MEMBERS if may_be_foreign else "", self.describe_silent() if with_silent else ""):
             if sentence not in error.hint:
-                error.hint = f"{error.hint} {sentence}".strip()
+                error.advice += sentence
 
     def forget(self) -> None:
         """Forget the gaps that were met: the only reader of this link reads the catalog again."""

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
+from capsa.advice import advise
 from capsa.client.gaps import GapLog
 from capsa.client.pack_cache import PackCache
 from capsa.core.batches import unpack
@@ -153,7 +154,9 @@ class HomeLink:
 
 
 def _silent() -> LostConnectionError:
-    return LostConnectionError("The node does not answer.", "Start it with 'capsa up', then run the command again.")
+    return LostConnectionError(
+        "The node does not answer.", advise("Start it with `capsa up`, then run the command again.")
+    )
 
 
 def _expected(reply: Reply, answer: type[M]) -> M:

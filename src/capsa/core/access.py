@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import SEPARATOR
 from capsa.core.text.quantities import show_seconds
@@ -61,7 +62,9 @@ class AccessKey:
         for right in rights:
             if right not in self.rights:
                 wanted = ",".join(one for one in Right if one in self.rights or one is right)
-                raise DeniedError(f"The key {self.name} may not {right}.", f"Make one with --can {wanted}.")
+                raise DeniedError(
+                    f"The key {self.name} may not {right}.", at_terminal("Make one with --can {wanted}.", wanted=wanted)
+                )
 
     def reaches(self, key: str) -> bool:
         """Whether a key, or the beginning of keys, lies in its folder."""

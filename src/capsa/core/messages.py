@@ -11,10 +11,13 @@ and its node are in `capsa.core.control`. docs/design/protocol.md lists them all
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, ClassVar, TypeAlias
+from typing import Annotated, ClassVar, Final, TypeAlias
 
 import msgspec
 from msgspec import Meta
+
+from capsa.advice import Advice
+from capsa.errors import CapsaError, from_wire
 
 LIST_MAX = 1024
 BODY_SIZE_MAX = 1024 * 1024
@@ -42,7 +45,8 @@ Blobs: TypeAlias = Annotated[tuple[Blob, ...], Meta(max_length=LIST_MAX)]
 BlockBits: TypeAlias = Annotated[bytes, Meta(max_length=LIST_MAX // 8)]
 """Blocks of a claim part, as the bits of a little-endian number by their index."""
 Root: TypeAlias = Annotated[bytes, Meta(max_length=16)]
-Text: TypeAlias = Annotated[str, Meta(max_length=1024)]
+_TEXT_MAX: Final = 1024
+Text: TypeAlias = Annotated[str, Meta(max_length=_TEXT_MAX)]
 Count: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 Counts: TypeAlias = Annotated[tuple[Count, ...], Meta(max_length=LIST_MAX)]
 
@@ -69,6 +73,35 @@ class Failure(Message, frozen=True, array_like=True):
     kind: Text
     message: Text
     hint: Text = ""
+
+    @classmethod
+    def of(cls, error: CapsaError) -> Failure:
+        """Return the reply that reports an error."""
+        return cls(error.kind, _as_text(error.message), _as_text(error.hint))
+
+    def as_error(self) -> CapsaError:
+        """Return the error that this reply reports."""
+        return from_wire(self.kind, self.message, self.hint)
+
+
+class LocalFailure(Failure, frozen=True, array_like=True):
+    """The `Failure` of the control socket, which also carries remedies. A peer must never choose the user's buttons."""
+
+    advice: Advice | None = None
+    """The hint for all frontends; None if a node of release 0.4.0 or earlier has answered."""
+
+    @classmethod
+    def of(cls, error: CapsaError) -> Failure:
+        advice = error.advice.edited(_as_text)
+        return cls(error.kind, _as_text(error.message), advice.text, advice)
+
+    def as_error(self) -> CapsaError:
+        return from_wire(self.kind, self.message, self.advice or self.hint)
+
+
+def _as_text(text: str) -> str:
+    # A file name that is not UTF-8 has surrogates, which MessagePack cannot encode.
+    return text[:_TEXT_MAX].encode(errors="replace").decode()
 
 
 # --- peers

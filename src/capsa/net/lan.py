@@ -14,6 +14,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from urllib.parse import urlsplit
 
+from capsa.advice import at_terminal
 from capsa.core.peers.announcements import NONCE_SIZE, Announcer
 from capsa.errors import UsageError
 from capsa.installation import how_to_add
@@ -56,7 +57,7 @@ def check_installed() -> None:
     except ImportError:
         raise UsageError(
             "Finding nodes in the local network needs a package that is not installed.",
-            f"--lan off does without it. {how_to_add('lan')}",
+            at_terminal("--lan off does without it.") + how_to_add("lan"),
         ) from None
 
 

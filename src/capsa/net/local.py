@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.messages import Message
+from capsa.core.messages import LocalFailure, Message
 from capsa.core.wire.envelope import Codec
 from capsa.errors import DeadlineError, RefusedError
 from capsa.net.base import Listener, Server, Transport
@@ -34,7 +34,7 @@ class CommandServer(Server):
     ) -> None:
         super().__init__()
         self._handler = handler
-        self._codec = Codec(messages)
+        self._codec = Codec(messages, LocalFailure)
         self._on_close = on_close
         self._memory = BulkMemory()
         self.sessions: list[Session] = []
@@ -86,7 +86,7 @@ async def connect(
 
     Give it a task for `run` if the other side may send requests. Raises `UnreachableError` if nobody serves there.
     """
-    session = Session(lambda owner: PlainChannel(owner, BulkMemory()), Codec(messages), handler)
+    session = Session(lambda owner: PlainChannel(owner, BulkMemory()), Codec(messages, LocalFailure), handler)
     try:
         async with asyncio.timeout(DIAL_TIMEOUT_SECONDS):
             await transport.dial(address, session.channel)

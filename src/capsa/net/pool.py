@@ -276,7 +276,7 @@ class Pool(Server):
         try:
             resolve(dial, await self.redial(node, addresses, self._worked.former(node, addresses)))
         except CapsaError as error:
-            fail(dial, UnreachableError(f"The node cannot be reached: {error.message}", error.hint))
+            fail(dial, UnreachableError(f"The node cannot be reached: {error.message}", error.advice))
         finally:
             if self._dials.get(node) is dial:
                 del self._dials[node]

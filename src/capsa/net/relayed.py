@@ -275,7 +275,7 @@ class RelayedTransport:
             self._spawn(tell_end(session, number))
             if isinstance(error, CapsaError):
                 self._on_failed(RelayAddress(relay, node))
-                raise UnreachableError(f"No connection through a member: {error.message}", error.hint) from None
+                raise UnreachableError(f"No connection through a member: {error.message}", error.advice) from None
             raise
         if number not in self._connections:
             raise UnreachableError("The member that passed on the connection ended it at once.")

@@ -60,7 +60,7 @@ class SecretChooser:
             self._begin_with(address, secret)
             return session
         self._begin_with(address, (*order[SECRETS_TRIED:], self._authenticator.secret)[0])
-        raise UnprovenError(refusal.message, refusal.hint) from refusal
+        raise UnprovenError(refusal.message, refusal.advice) from refusal
 
     def _order(self, address: str) -> list[bytes]:
         newest, *others = self._authenticator.secrets

@@ -18,7 +18,6 @@ from capsa.errors import (
     LostConnectionError,
     ProtocolError,
     UnknownKindError,
-    from_wire,
 )
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.identity import Peer
@@ -38,7 +37,6 @@ LIFETIME_SECONDS: Final = 24 * 3600.0
 RETIRE_GRACE_SECONDS: Final = 30.0
 """How long a retired session may take to finish what is under way."""
 _LINGER_SECONDS: Final = 1.0  # requests that are already on their way still get answers
-_TEXT_MAX: Final = 1024
 
 _log = logging.getLogger(__name__)
 
@@ -283,7 +281,7 @@ class Session:
         try:
             body = self._codec.decode(envelope)
         except UnknownKindError as error:
-            self._reply(number, self._encode(number, _failure(error)))
+            self._reply(number, self._encode(number, self._codec.failure.of(error)))
             return
         self._requests.append(_Request(number, body, envelope.payload))
         self._start_handlers()
@@ -373,7 +371,7 @@ class Session:
             reply.set_exception(error)
             return
         if isinstance(body, Failure):
-            reply.set_exception(from_wire(body.kind, body.message, body.hint))
+            reply.set_exception(body.as_error())
         else:
             reply.set_result(Reply(body, envelope.payload))
 
@@ -411,7 +409,7 @@ class Session:
             self.abort()
             raise
         except CapsaError as error:
-            answer = self._encode(number, _failure(error))
+            answer = self._encode(number, self._codec.failure.of(error))
         except Exception:  # noqa: BLE001 - a handler's bug is answered and logged; it does not end the session
             _log.exception("a handler failed")
             message = "The other side failed to handle the request; its log says more."
@@ -441,9 +439,3 @@ class Session:
         self._reply_bytes -= size
         self._start_handlers()
         self._close_if_retired()
-
-
-def _failure(error: CapsaError) -> Failure:
-    # A file name that is not UTF-8 has surrogates, which MessagePack cannot encode.
-    message, hint = (text[:_TEXT_MAX].encode(errors="replace").decode() for text in (error.message, error.hint))
-    return Failure(error.kind, message, hint)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from capsa.advice import advise
 from capsa.api.backup.order import BackupOrder
 from capsa.api.files.after_put import CopiesPendingError, Mirror, find_waiting
 from capsa.api.files.moved_folders import track_folder
@@ -93,7 +94,10 @@ class Deletions:
         if self._unshown:
             path, self._unshown = self._unshown, ""
             name = (await make_snapshot(self._connection, self._key)).id[:ID_SHOWN]
-            self.notices.append(
-                f"No snapshot had the last version of some deleted files, such as {path}, so the extra snapshot {name} "
-                f"now keeps them. If you do not need them, run: capsa forget {name}"
+            notice = advise(
+                "No snapshot had the last version of some deleted files, such as {path}, so the extra snapshot {name} "
+                "now keeps them. If you do not need them, run: `capsa forget {name}`",
+                path=path,
+                name=name,
             )
+            self.notices.append(notice.text)

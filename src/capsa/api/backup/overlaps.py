@@ -14,6 +14,7 @@ from dataclasses import replace
 
 from msgspec import Struct
 
+from capsa.advice import advise, at_terminal
 from capsa.api.home.access_file import read_access_keys
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unattended import open_unattended
@@ -22,7 +23,6 @@ from capsa.core.access import AccessKey
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, LockedError, RefusedError
-from capsa.shell import quote
 
 
 class Overlap(Struct, frozen=True):
@@ -86,7 +86,9 @@ async def check_backup_folder(connection: HomeConnection, folder: str) -> list[s
         key = named[0].key
         raise RefusedError(
             f"{folder} overlaps {key.folder}, the folder of the access key {key.name}: programs can only read backups.",
-            f"Back it up under another name with --as, or first run: capsa access remove {quote(key.name)}",
+            at_terminal(
+                "Back it up under another name with --as, or first run: `capsa access remove {name}`", name=key.name
+            ),
         )
     return [one.message for one in overlaps]
 
@@ -94,7 +96,7 @@ async def check_backup_folder(connection: HomeConnection, folder: str) -> list[s
 async def check_overlaps(connection: HomeConnection, patience: float | None) -> list[Finding]:
     """Return the findings on keys for one folder; the snapshots are read for `patience` seconds at most."""
     if keys := [key for key in _writing_keys(connection) if key.folder]:
-        remedy = "Remove that key with 'capsa access remove', and give its program a folder outside the backup."
+        remedy = advise("Remove that key with `capsa access remove`, and give its program a folder outside the backup.")
         with suppress(CapsaError, TimeoutError):  # other findings report a catalog that cannot be read
             async with asyncio.timeout(patience):
                 overlaps = _pair(keys, await find_backed_up(connection))

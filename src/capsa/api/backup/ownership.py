@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, find_place, local, without_links
 from capsa.api.snapshots.listing import find_recorded_snapshots
@@ -70,7 +71,10 @@ def taken(key: str, what: str, apart: str) -> RefusedError:
     free = f"{part_of(apart.replace(SEPARATOR, '-')) if apart.strip('.') else 'other'}-{key}"
     return RefusedError(
         f"{key} is {what}.",
-        f"Add --as {quote(free)} to use another name, or --adopt to continue the existing backup from this folder.",
+        at_terminal(
+            "Add --as {free} to use another name, or --adopt to continue the existing backup from this folder.",
+            free=quote(free),
+        ),
     )
 
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.api.backup.changes import FolderChanges
 from capsa.api.backup.deletions import Deletions
 from capsa.api.backup.losses import Losses, find_losses, glance_at_losses
@@ -30,7 +31,9 @@ from capsa.errors import CapsaError
 from capsa.platform.accounts import HAS_OWNERS
 from capsa.runtime import loop_time
 
-DAMAGED: Final = "The snapshot is damaged: no computer has a part of it. Back up again, then run 'capsa verify'."
+DAMAGED: Final = advise(
+    "The snapshot is damaged: no computer has a part of it. Back up again, then run `capsa verify`."
+)
 _NOT_STORED_ON_WINDOWS: Final = "Owners, NTFS permissions (ACLs) and alternate data streams are not backed up."
 _COPIES_S: Final = 120.0
 """How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
@@ -132,7 +135,7 @@ class _Ending(Struct):
         if is_forced or (self.losses.are_suspected and summary.stored) or not snapshot.is_as_before(tally):
             summary.snapshot = await snapshot.make(owns=True)
             if summary.snapshot.damaged and not summary.failed:
-                summary.failed, summary.failure = 1, DAMAGED
+                summary.failed, summary.failure = 1, DAMAGED.text
 
     async def clean_up(self) -> None:
         """Write the scan's cache, apply the keep rules, and collect garbage."""

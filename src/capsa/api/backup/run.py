@@ -82,7 +82,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                 done.left_undone = f"{done.left_undone} {error.message}".lstrip()
                 done.warnings += (error.message,)
                 if failure is not None:
-                    failure.hint = f"{failure.hint} {error.message}".lstrip()
+                    failure.advice += error.message
         return done
 
 
@@ -110,7 +110,7 @@ async def _find_late_damage(connection: HomeConnection, done: BackupSummary) -> 
         return False
     done.snapshot = await check_snapshot(connection, done.snapshot)
     if done.snapshot.damaged:
-        done.failed, done.failure = max(1, done.failed), DAMAGED
+        done.failed, done.failure = max(1, done.failed), DAMAGED.text
     return done.snapshot.damaged
 
 

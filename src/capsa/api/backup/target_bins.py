@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Hint, advise
 from capsa.api.backup.targets import is_calm
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.listing import ask_targets, named_target
@@ -88,7 +89,7 @@ async def empty_target_bin(
         left = await _examine(connection, line)
     except CapsaError as error:
         if is_absence(error):
-            raise NotFoundError(f"{line.name} is not there.", error.hint) from None
+            raise NotFoundError(f"{line.name} is not there.", error.advice) from None
         raise
     if left.size >= before.size > 0 and (left.hindrance or not is_full):  # the node has met a reason to delete nothing
         raise _refusal(line, left.hindrance or "this computer cannot tell which of its data is needed", left.advice)
@@ -100,7 +101,10 @@ async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
         raise RefusedError(
             f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged, or your catalog "
             "is incomplete. The bin may have the only good copies of your files.",
-            "Run 'capsa target sync', and see 'capsa status'.",
+            advise(
+                "Run `capsa target sync`, and see `capsa status`.",
+                web="Choose Update now under Backups, and see 'capsa status'.",
+            ),
         )
 
 
@@ -155,15 +159,21 @@ async def _empty(connection: HomeConnection, line: TargetLine, progress: Progres
             done = await run_task(connection, Task.EMPTY, line.id, progress=progress)
             if done.elsewhere:
                 reason = "it lacks data that only your other targets have"
-                raise _refusal(line, reason, "Plug in all targets, or forget the snapshots that 'capsa status' names.")
+                raise _refusal(
+                    line, reason, advise("Plug in all targets, or forget the snapshots that `capsa status` names.")
+                )
             if done.lacking:
                 raise _refusal(line, "this computer cannot find all the data that the target should have")
             return True
     return False
 
 
-def _refusal(line: TargetLine, reason: str, advice: str = "") -> RefusedError:
+def _refusal(line: TargetLine, reason: str, advice: Hint = "") -> RefusedError:
     return RefusedError(
         f"The bin of {line.name} was not emptied, because {reason}.",
-        advice or "Run 'capsa target sync' and 'capsa status', and follow their advice.",
+        advice
+        or advise(
+            "Run `capsa target sync` and `capsa status`, and follow their advice.",
+            web="Choose Update now under Backups and 'capsa status', and follow their advice.",
+        ),
     )

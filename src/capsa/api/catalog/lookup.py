@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import pick
@@ -55,10 +56,14 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
     view = await contents.look_up(key)
     if not view.versions:
         if await contents.is_folder(key):
-            hint = f"Fetch it with 'capsa get -r {key}'; 'capsa ls {key}/' lists it."
+            hint = at_terminal(
+                "Fetch it with `capsa get -r {key}`; `capsa ls {folder}` lists it.", key=key, folder=f"{key}/"
+            )
             raise NotFoundError(f"{key} is a folder, not a file.", hint)
         if looks_like_cap(key):
-            raise UsageError("This is a cap, but the path of a stored file is needed.", "Use caps with 'capsa get'.")
+            raise UsageError(
+                "This is a cap, but the path of a stored file is needed.", advise("Use caps with `capsa get`.")
+            )
         raise nothing_under(key)
     return view
 
@@ -66,4 +71,6 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
 def refuse_caps(*keys: str) -> None:
     """Raise `UsageError` if a cap is given in place of a key, and do not repeat it: it is a secret."""
     if any(map(looks_like_cap, keys)):
-        raise UsageError("This is a cap, but the path of a stored file is needed.", "'capsa ls' lists the paths.")
+        raise UsageError(
+            "This is a cap, but the path of a stored file is needed.", at_terminal("`capsa ls` lists the paths.")
+        )

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
+from capsa.advice import at_terminal
 from capsa.api.cluster import layout
 from capsa.api.cluster.layout import Manifest
 from capsa.api.cluster.processes import READY_SECONDS, NodeProcess
@@ -54,7 +55,7 @@ class Cluster:
         if (manifest := layout.read_manifest(self.folder)) is None:
             raise HomeError(
                 f"There is no cluster in {self.folder}.",
-                "Create one with 'capsa cluster start', or select another with --dir.",
+                at_terminal("Create one with `capsa cluster start`, or select another with --dir."),
             )
         return manifest
 
@@ -96,7 +97,7 @@ class Cluster:
         if nodes not in (None, len(manifest.nodes)):
             raise RefusedError(
                 f"The cluster in {self.folder} was created with --nodes {len(manifest.nodes)}, and cannot be resized.",
-                "Remove it first, or choose another folder with --dir.",
+                at_terminal("Remove it first, or choose another folder with --dir."),
             )
 
     def _lay_out(self, names: Sequence[str], *, owns_folder: bool) -> None:

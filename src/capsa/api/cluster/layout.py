@@ -21,6 +21,7 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.cluster.processes import log_of
 from capsa.api.home.folder import Home
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
@@ -36,7 +37,7 @@ _MARK_FILE: Final = "cluster-node"
 _LOCK_FILE: Final = "lock"
 _FORMAT: Final = 1
 _MANIFEST_SIZE_MAX: Final = 4096
-_ANOTHER_FOLDER: Final = "Choose another folder with --dir."
+_ANOTHER_FOLDER: Final = at_terminal("Choose another folder with --dir.")
 
 
 class Manifest(Struct, frozen=True):
@@ -58,7 +59,7 @@ def default_folder() -> Path:
     with suppress(RuntimeError):
         if (folder := usual_data_folder("capsa-cluster")).is_absolute():
             return folder
-    raise UsageError("This user has no home directory.", "Choose a folder for the cluster with --dir.")
+    raise UsageError("This user has no home directory.", at_terminal("Choose a folder for the cluster with --dir."))
 
 
 def numbered(nodes: int) -> tuple[str, ...]:
@@ -98,7 +99,9 @@ def read_manifest(folder: Path) -> Manifest | None:
     if manifest is None:
         raise HomeError(
             f"{path} is damaged, or was written by a newer capsa.",
-            "Update capsa, or stop each node with 'capsa --home DIR stop' and delete the cluster's files by hand.",
+            at_terminal(
+                "Update capsa, or stop each node with `capsa --home DIR stop` and delete the cluster's files by hand."
+            ),
         )
     return manifest
 

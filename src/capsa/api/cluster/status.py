@@ -10,6 +10,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.api.cluster.layout import open_home
 from capsa.api.copies.holders import Holders, find_holders
 from capsa.api.home.connection import HomeConnection, connect_home, watch_node
@@ -64,7 +65,7 @@ async def inspect_node(root: Path) -> ClusterNode:
 
 async def locate_blocks(nodes: Sequence[ClusterNode], key: str) -> Holders:
     """Return which nodes prove that they hold blocks of a file; `UnreachableError` if no node is running."""
-    failure: CapsaError = UnreachableError("No node of the cluster is running.", "Run 'capsa cluster start'.")
+    failure: CapsaError = UnreachableError("No node of the cluster is running.", advise("Run `capsa cluster start`."))
     for node in nodes:
         if node.state == "running":
             try:

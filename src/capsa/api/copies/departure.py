@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import looks
 from capsa.api.members.loss import try_to_foresee
@@ -89,22 +90,26 @@ async def _revoke(connection: HomeConnection) -> bytes:
 
 
 def _refusal(readiness: Readiness, reply: LeaveReply) -> RefusedError:
-    anyway = "Or leave with --now"
     if readiness is Readiness.NO_OTHERS:
         return RefusedError(
             "No other node answers, so no data can be moved, and nobody would learn that this computer has left.",
-            f"Try again when others are online. {anyway}: they learn it when they meet this node.",
+            "Try again when others are online."
+            + at_terminal("Or leave with --now: they learn it when they meet this node."),
         )
     if readiness is Readiness.ALONE:
         files = count_of(reply.alone, "version of your files is", "versions of your files are")
         return RefusedError(
             f"{files} on no other computer that answers now.",
-            f"Try again when others are online, or store them with copies ('capsa verify' names them). {anyway}, and "
-            "maybe lose them.",
+            advise(
+                "Try again when others are online, or store them with copies (`capsa verify` names them). "
+                "Or leave with --now, and maybe lose them.",
+                web="Try again when others are online.",
+            ),
         )
     return RefusedError(
         f"No other node accepts {show_size(reply.stuck)} of the data that this node holds for others.",
-        f"Invite another person, or ask others for more space. {anyway}: there will be fewer copies than wanted.",
+        "Invite another person, or ask others for more space."
+        + at_terminal("Or leave with --now: there will be fewer copies than wanted."),
     )
 
 

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
@@ -78,7 +79,7 @@ async def wait_for_copies(
         if work.catching_up and not (keys or unless_full) and not (await ask_status(link)).serving:
             raise RefusedError(
                 "This computer was restored from a disk image, and only a running node can count the later copies.",
-                "Run 'capsa up', then 'capsa wait'.",
+                advise("Run `capsa up`, then `capsa wait`."),
             )
         is_fetching_claims = work.inheriting or work.catching_up
         if may_disregard and not is_fetching_claims and any(not line.durable for line in work.short):

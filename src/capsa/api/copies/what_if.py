@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.members.loss import foresee
@@ -22,5 +23,5 @@ async def predict(connection: HomeConnection, names: Iterable[str]) -> Loss:
     peers, roster = await ask_peers(connection.link), await read_roster(connection.link, connection.home.network)
     lost = {NodeId(peer.node) for name in names for peer in find_nodes(name, peers, roster.name_of)}
     if not lost:
-        raise UsageError("No node was named.", "Name a node, an owner or a zone, as 'capsa peers' lists them.")
+        raise UsageError("No node was named.", advise("Name a node, an owner or a zone, as `capsa peers` lists them."))
     return await foresee(connection, lost)

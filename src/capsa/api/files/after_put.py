@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
+from capsa.advice import advise, at_terminal
 from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import UNSTORED_MAX
 from capsa.api.files.run_snapshot import RunSnapshot
@@ -157,7 +158,7 @@ class Mirror:
             await before()
         except CapsaError as error:
             message = f"No snapshot could be created, so --mirror removed nothing: {error.message}"
-            raise from_wire(error.kind, message, error.hint) from None
+            raise from_wire(error.kind, message, error.advice) from None
         gate = ReleaseGate(await NeededData.open(self._files.recorder.link, await self._files.catalog.contents()))
         waiting = set[str]()
         for mirror, most in zip(self._mirrors, going, strict=True):
@@ -206,7 +207,7 @@ class CopiesPendingError(UnreachableError):
         super().__init__(
             f"{stay} listed, because the snapshots or new names that keep the content do not have all their copies "
             "yet.",
-            "Run 'capsa wait', and then this command again.",
+            advise("Run `capsa wait`, and then this command again."),
         )
 
 
@@ -233,10 +234,10 @@ def _check(folder: StoredFolder, gone: int, files: int, limit: MirrorLimit) -> N
     if gone > FEW and folder.is_empty:
         raise RefusedError(
             f"{name} is empty, but {count_of(gone, 'file')} came from it, so --mirror removed nothing.",
-            "Is its disk mounted? 'capsa rm -r' removes what is stored.",
+            "Is its disk mounted?" + at_terminal("`capsa rm -r` removes what is stored."),
         )
     if gone > limit.most(files):
         raise RefusedError(
             f"{gone:,} of {count_of(files, 'file')} are no longer in {name}, so --mirror removed nothing.",
-            f"To remove them, add --mirror-max {gone}.",
+            at_terminal("To remove them, add --mirror-max {gone}.", gone=gone),
         )

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
@@ -170,7 +171,9 @@ async def restore(
     if recursive and not any_found:
         raise NotFoundError(
             f"No removed file{f' under {keys[0]}' if keys[0] else ''} can be restored.",
-            "See 'capsa bin list'. If a file's path is in use again, restore that file separately with --as.",
+            at_terminal(
+                "See `capsa bin list`. If a file's path is in use again, restore that file separately with --as."
+            ),
         )
 
 
@@ -213,7 +216,7 @@ async def restore_at(
         raise UsageError(f"{at!r} is not a day or a time.", f"Write it like {EXAMPLES}.")
     nodes = [NodeId(one.node) for one in await ask_peers(connection.link) if one.name == holder] if holder else []
     if holder and not nodes:
-        raise NotFoundError(f"No computer is called {holder!r}.", "'capsa peers' lists them.")
+        raise NotFoundError(f"No computer is called {holder!r}.", at_terminal("`capsa peers` lists them."))
     past, lacking = await read_past(connection.link, connection.owner(), before, nodes)
     for device in lacking:
         what = "No computer that answers has its catalog from that time. An earlier catalog is used if possible."
@@ -262,7 +265,7 @@ async def _check_may_remove_from(connection: HomeConnection, folder: str) -> Non
     if backups := sorted(one for one in await find_backed_up(connection) if overlap(one, folder)):
         raise RefusedError(
             f"Added files are not removed from {folder}, because the backup {backups[0]} mirrors a folder on a disk.",
-            "Restore that folder with 'capsa restore --at WHEN --delete', or leave out --remove-added.",
+            at_terminal("Restore that folder with `capsa restore --at WHEN --delete`, or leave out --remove-added."),
         )
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_version
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.home.connection import HomeConnection
@@ -88,7 +89,7 @@ class Download:
 
     async def stream(self, out: Writable, span: tuple[int, int], progress: Progress) -> None:
         """Write a span of its bytes to `out`, in order. The digest of a whole file is checked after its last byte."""
-        check_is_file(self.root, "Fetch it by its path with 'capsa get -r'.")
+        check_is_file(self.root, at_terminal("Fetch it by its path with `capsa get -r PATH`."))
         await self.reader.read(self.root, out, start=span[0], stop=span[1], progress=progress)
 
 
@@ -175,7 +176,7 @@ async def get_folder(
         selection = Selection(await contents.spelling(asked))
     if all_links and isinstance(contents, OthersContents):
         raise RefusedError(
-            "Links in another member's folder could point anywhere on your disk.", "Leave out --all-links."
+            "Links in another member's folder could point anywhere on your disk.", at_terminal("Leave out --all-links.")
         )
     begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
 
+from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_keys, refuse_caps
 from capsa.api.files.small_changes import remove_plainly
 from capsa.api.home.connection import HomeConnection
@@ -38,9 +39,11 @@ class Removal:
         if version is not None and (recursive or len(set(keys)) > 1):
             raise UsageError("--version is for one file.", "Remove versions one file at a time.")
         if version is not None and from_snapshots:
-            raise UsageError("--from-snapshots removes all versions.", "Leave out --version.")
+            raise UsageError("--from-snapshots removes all versions.", at_terminal("Leave out --version."))
         if only_hidden and (from_snapshots or not recursive):
-            raise UsageError("--hidden applies only to folders, and does not change snapshots.", "Give it with -r.")
+            raise UsageError(
+                "--hidden applies only to folders, and does not change snapshots.", at_terminal("Give it with -r.")
+            )
         self._only_hidden = only_hidden
         self._keys = [] if recursive else [spellings(key) for key in keys]
         self._prefixes = [Selection.spellings(key) for key in dict.fromkeys(keys)] if recursive else []

@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.advice import Hint, at_terminal
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import absolute, portable
@@ -53,9 +54,10 @@ from capsa.core.snapshots.runs import (
 from capsa.core.text.quantities import count_of
 from capsa.errors import ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.runtime import Lane
-from capsa.shell import quote
 
-_CHECK_EXCLUSIONS: Final = "Check the exclusions. If they are right, repeat the command with --acknowledge."
+_CHECK_EXCLUSIONS: Final = "Check the exclusions." + at_terminal(
+    "If they are right, repeat the command with --acknowledge."
+)
 
 
 class RunSnapshot:
@@ -117,7 +119,7 @@ class RunSnapshot:
         """
         if self._sources.streams or self._is_meant:
             return
-        remedy = f"If that is intended, run: capsa backup --acknowledge {quote(shown(self._path))}"
+        remedy = at_terminal("If that is intended, run: `capsa backup --acknowledge {path}`", path=shown(self._path))
         if self.before and self.before.record.size:
             self._check_has_content(self.before, remedy)
         files = max(0, self.before.record.files - len(self._sources.unfinished)) if self.before else 0
@@ -139,7 +141,7 @@ class RunSnapshot:
             )
         raise RefusedError(
             f"{shown(self._path)} {f'has only {found}' if found else 'is empty'}, but had {count_of(files, 'file')}.",
-            f"Is its disk mounted? {remedy}",
+            "Is its disk mounted?" + remedy,
         )
 
     async def _has_only_folders_left(self) -> bool:
@@ -149,7 +151,7 @@ class RunSnapshot:
             return False
         return not await self._count(1, with_folders=False)
 
-    def _check_has_content(self, before: StoredSnapshot, remedy: str) -> None:
+    def _check_has_content(self, before: StoredSnapshot, remedy: Hint) -> None:
         """Refuse the two kinds of emptied sources that still have a file: a single file, and a folder with a marker."""
         path, size = Path(self._path), before.record.size
         if (status := status_of(path)) and stat.S_ISREG(status.st_mode):

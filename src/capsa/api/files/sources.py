@@ -13,6 +13,7 @@ from typing import Protocol
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.client.changes.findings import Findings
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.files.disk_paths import own_part, part_of, status_of
@@ -104,7 +105,9 @@ class PutSources(Struct, frozen=True):
                 if not (isinstance(one, Job) and one.is_folder and one.key in self.unfinished):
                     yield one
         elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
-            hint = f"Store its present content through stdin: capsa put - --as {key} < {path}"
+            hint = at_terminal(
+                "Store its present content through stdin: `capsa put - --as={key} < {path}`", key=key, path=path
+            )
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
             yield _job_of(path, key, AttributeReader(self.exclusions.warn))
@@ -121,7 +124,7 @@ class PutSources(Struct, frozen=True):
         if any(folder_id(each) in self.borders.homes for each in (real, *real.parents)):
             raise RefusedError(
                 f"{shown(str(folder))} is part of a capsa data directory, which would grow while it is being stored.",
-                "Exclude it. The recovery kit ('capsa kit') and the other nodes already protect it.",
+                advise("Exclude it. The recovery kit (`capsa kit`) and the other nodes already protect it."),
             )
         mounted = frozenset(self.borders.mounted) - {device}  # a folder in one may be asked for by its name
         return replace(self.borders, mounted=mounted, device=device if self.one_file_system else self.borders.device)
@@ -184,7 +187,7 @@ def _check_same(one: str, other: str, key: str) -> None:
             where += ": their names differ only in their Unicode normalization"
         raise UsageError(
             f"{shown(one)} and {shown(other)} would both be stored {where}.",
-            "Put them one at a time, and name one of them with --as.",
+            at_terminal("Put them one at a time, and name one of them with --as."),
         )
 
 

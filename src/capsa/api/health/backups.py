@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.folder import Home
 from capsa.api.home.places import local
 from capsa.api.results import KeysState, OtherTarget
@@ -27,6 +28,10 @@ from capsa.errors import CapsaError
 
 _LOOK_SECONDS: Final = 0.2
 _DOORS: Final = {"s3": "S3", "dav": "WebDAV"}
+_LOOK_THERE: Final = advise("Run `capsa status` there.", web="Open capsa on that computer.")
+_LOOK_THERE_OR_UNLOCK: Final = advise(
+    "Run `capsa status` there, or here after `capsa unlock`: it may be over.", web="Open capsa on that computer."
+)
 
 
 def check_backups(
@@ -36,7 +41,7 @@ def check_backups(
     known, records, findings = kept_histories(home.root, now), read_records(home.root), []
     if known and not serving:
         message = f"No node is running, so {count_of(len(known), 'folder is', 'folders are')} not being backed up."
-        findings.append(Finding("backup", Level.ERROR, message, "Start the node with 'capsa up'."))
+        findings.append(Finding("backup", Level.ERROR, message, advise("Start the node with `capsa up`.")))
     if not known and records.folders:
         findings += _check_settings(home)
     until, needed = math.inf, [next_run_by(*one) for one in known]
@@ -50,7 +55,10 @@ def check_backups(
         if has_own_way(home) or (until <= max(now, *needed) and recall_keys(home)):
             until = math.inf
     if doors and until <= now:
-        remedy = "Run 'capsa unlock', or see 'capsa help unlock' for permanent options."
+        remedy = advise(
+            "Run `capsa unlock`, or see `capsa help unlock` for permanent options.",
+            web="Under Settings, let capsa unlock your keys.",
+        )
         findings.append(
             Finding("backup", Level.ERROR, f"Programs are refused by {doors}: the keys are locked.", remedy)
         )
@@ -70,14 +78,21 @@ def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked
     While these are `locked`, the `heads` show that backups have ceased: each run has its record written anew.
     """
     known, written, findings = known_backups(root), {format_id(head.device): head.created for head in heads}, []
-    remedy = "Run 'capsa status' there" + (", or here after 'capsa unlock': it may be over." if locked else ".")
+    remedy = _LOOK_THERE_OR_UNLOCK if locked else _LOOK_THERE
     for other in known.folders:
         period, since = known.periods.get(other.device + other.key, 0), written.get(other.device, 0)
         if problem := other.problem or describe_lapse(other.key, other.computer, period, since, now):
             findings.append(Finding("backup", Level.WARNING, f"{problem}.", remedy))
         elif other.state == "paused" or (other.state == "stopped" and other.schedule):
             message = f"The backup of {other.key} from {other.computer} is {other.state}."
-            findings.append(Finding("backup", Level.WARNING, message, "Run 'capsa resume' to see how to continue."))
+            findings.append(
+                Finding(
+                    "backup",
+                    Level.WARNING,
+                    message,
+                    advise("Run `capsa resume` to see how to continue.", web="Restore the folder to continue."),
+                )
+            )
     return findings
 
 
@@ -94,7 +109,7 @@ def _check_settings(home: Home) -> list[Finding]:
     try:
         read_settings(home.root)
     except CapsaError as error:
-        return [Finding("backup", Level.ERROR, f"Backups cannot be checked: {error.message}", error.hint)]
+        return [Finding("backup", Level.ERROR, f"Backups cannot be checked: {error.message}", error.advice)]
     return []
 
 

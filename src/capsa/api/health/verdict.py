@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec import Struct, structs
 
+from capsa.advice import advise
 from capsa.api.backup.mass_changes import check_changes, look_for_changes, was_compared
 from capsa.api.backup.overlaps import check_overlaps
 from capsa.api.drill.record import read_drills
@@ -170,7 +171,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     local_now = moment(now).astimezone()
     findings += check_targets(targets, local_now, overdue_days(connection)) if targets else []
     left = targets_left_behind(home.root, targets)
-    findings += [Finding("target", Level.WARNING, one.sentence, one.advice) for one in left]
+    findings += [Finding("target", Level.WARNING, one.sentence, one.full_advice or one.advice) for one in left]
     facts = FileFacts(
         total_status(status, summary),
         summary,
@@ -230,7 +231,7 @@ async def _count(connection: HomeConnection, patience: float | None) -> tuple[Gr
                 elif summary and _is_comparison_due(summary, connection, patience):  # another command has counted
                     await look_for_changes(connection, contents, summary.marks.heads)
     except CatalogLostError as error:
-        lost.append(Finding("catalog", Level.ERROR, error.message, error.hint))
+        lost.append(Finding("catalog", Level.ERROR, error.message, error.advice))
     except (CapsaError, TimeoutError):
         pass  # the claims decide
     return summary, [*lost, *check_gaps(link.gaps.since(mark))]
@@ -290,7 +291,7 @@ def _guess_summary(
     own = sum(head.entries for head in heads if head.device == connection.home.node)
     if own < entries:
         message = "The node runs an older capsa, which cannot account for the files of your other computers."
-        findings.append(Finding("version", Level.NOTE, message, "Run 'capsa restart'."))
+        findings.append(Finding("version", Level.NOTE, message, advise("Run `capsa restart`.")))
     lacking = status.underreplicated or (own and not status.keepers)
     worst = Grade.SHORT if lacking else Grade.ASLEEP if status.away else Grade.SAFE
     return GradeSummary(worst, wanted=connection.facts.copies, entries=entries)

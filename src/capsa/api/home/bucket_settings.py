@@ -8,6 +8,7 @@ import unicodedata
 from ipaddress import ip_address
 from typing import Final
 
+from capsa.advice import advise, at_terminal
 from capsa.core.bucket.credential_files import FORM_HINT, SUBJECT, find_access_key
 from capsa.core.text.charsets import decode_text
 from capsa.errors import UsageError, reason_of
@@ -28,7 +29,8 @@ def check_store(text: str) -> str:
     """Return `s3://BUCKET/PREFIX` in one spelling; raises `UsageError`."""
     if not (match := _STORE.fullmatch(text.strip())):
         raise UsageError(
-            "The store is not an address like s3://BUCKET/PREFIX.", "The service's address belongs in --store-endpoint."
+            "The store is not an address like s3://BUCKET/PREFIX.",
+            at_terminal("The service's address belongs in --store-endpoint."),
         )
     parts = [part for part in unicodedata.normalize("NFC", match[2] or "").split("/") if part]
     prefix = "/".join(parts)
@@ -93,7 +95,10 @@ def read_credentials(path: str) -> Credentials:
     if not (key_id and secret):
         raise UsageError(
             "The bucket's credentials are missing.",
-            "Name a file with 'capsa up --store-credentials', or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+            advise(
+                "Name a file with `capsa up --store-credentials`, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+                web="Name the file with the access key.",
+            ),
         )
     return Credentials(key_id, secret, os.environ.get("AWS_SESSION_TOKEN", "").strip())
 

@@ -19,6 +19,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from msgspec import Struct
 
+from capsa.advice import advise, at_terminal, join_advice
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder, note_words_shown
 from capsa.api.home.recovery_phrase import phrase_of
@@ -49,7 +50,14 @@ from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 
 T = TypeVar("T")
 
-FROM_DISK_HINT: Final = "If you have backed up to a disk, no card is needed: run 'capsa recover --from DISK'."
+_ASK_FOR_CARD: Final = advise(
+    "Try again when one is online, or ask any member for a new card (`capsa card`), and give it as CARD.",
+    web="Try again when one is online, or ask any member for the contact card on their Network page.",
+)
+_IF_REVOKED: Final = at_terminal("If this computer was revoked, choose a new folder with --home.")
+FROM_DISK_HINT: Final = at_terminal(
+    "If you have backed up to a disk, no card is needed: run `capsa recover --from DISK`."
+)
 _SECRET_SIZE: Final = 32
 _NONCE_SIZE: Final = 16
 _ADMISSION_SECONDS: Final = 4.0
@@ -211,7 +219,9 @@ def _ids(home: Home) -> tuple[str, str, str, str]:
 def check_is_free(root: Path) -> None:
     """Raise `RefusedError` if a home is there already."""
     if Home.exists(root):
-        raise RefusedError(f"There is already a data directory in {root}.", "Choose another folder with --home.")
+        raise RefusedError(
+            f"There is already a data directory in {root}.", at_terminal("Choose another folder with --home.")
+        )
 
 
 def read_invite(text: str) -> Invite:
@@ -267,7 +277,9 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
         return False
     home = Home.open(root)
     if (home.owner, home.network) != (owner.owner, card.network):
-        raise RefusedError(f"There is already another data directory in {root}.", "Choose another folder with --home.")
+        raise RefusedError(
+            f"There is already another data directory in {root}.", at_terminal("Choose another folder with --home.")
+        )
     return True
 
 
@@ -330,9 +342,7 @@ async def recovering(
             if recovered is None or not (recovered.answered or source):
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",
-                    "Try again when one is online, or ask any member for a new card ('capsa card'), and give it as "
-                    f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'} "
-                    f"{FROM_DISK_HINT}",
+                    join_advice(_ASK_FOR_CARD, "" if fresh else _IF_REVOKED, FROM_DISK_HINT),
                 )
             met = True  # from now on the home is good for something
             roster = await connection.roster()

@@ -31,6 +31,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id, from_base32, parse_id, to_base32
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -130,7 +131,8 @@ class Home(Struct, frozen=True):
             with folder_locked(root):  # two who make one home must not mix their keys
                 if cls.exists(root):
                     raise RefusedError(
-                        f"There is already a data directory in {root}.", "Choose another folder with --home."
+                        f"There is already a data directory in {root}.",
+                        at_terminal("Choose another folder with --home."),
                     )
                 make_folder(root / "keys")
                 make_folder(root / "store")
@@ -143,10 +145,11 @@ class Home(Struct, frozen=True):
         except OSError as error:
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 raise NoSpaceError(
-                    f"The disk is full, and {root} cannot be created.", "Free some space, or use --home."
+                    f"The disk is full, and {root} cannot be created.", at_terminal("Free some space, or use --home.")
                 ) from None
             raise HomeError(
-                f"The data directory {root} cannot be created: {reason_of(error)}.", "Choose another with --home."
+                f"The data directory {root} cannot be created: {reason_of(error)}.",
+                at_terminal("Choose another with --home."),
             ) from None
         return cls(root, new.network, owner.owner, device.node, new.name)
 
@@ -277,7 +280,9 @@ class Home(Struct, frozen=True):
                     raise
                 holder = _read_number(descriptor)
                 who = f"process {holder}" if holder else "another process"
-                hint = "Wait until it exits. 'capsa stop' stops a node, and Ctrl-C or unmounting stops a mount."
+                hint = "Wait until it exits." + at_terminal(
+                    "`capsa stop` stops a node, and Ctrl-C or unmounting stops a mount."
+                )
                 raise HomeInUseError(f"The data directory {self.root} is in use by {who}.", hint) from None
             check_access(self.root)
             _write_number(descriptor, os.getpid())
@@ -316,7 +321,7 @@ def default_home() -> Path:
 
 def _check_path(root: Path) -> None:
     """Raise `HomeError` where the databases of a home could not be opened."""
-    path, hint = os.fsencode(root), "Choose another with --home."
+    path, hint = os.fsencode(root), at_terminal("Choose another with --home.")
     if len(path) > _PATH_SIZE_MAX:
         raise HomeError(
             f"The path {root} is too long for a data directory: it has {len(path)} bytes, and {_PATH_SIZE_MAX} are "
@@ -343,7 +348,7 @@ def _make_root(root: Path) -> None:
         root.rmdir()
         raise HomeError(
             f"Windows would keep the data directory in {real}, and delete it when that app is reset or uninstalled.",
-            "Choose a folder outside AppData with --home.",
+            at_terminal("Choose a folder outside AppData with --home."),
         )
 
 
@@ -398,7 +403,9 @@ def _read_json(root: Path, name: str) -> dict[str, Any]:
     try:
         value = json.loads(_read(root, name))
     except FileNotFoundError:
-        hint = "Create one with 'capsa init', 'capsa join' or 'capsa recover', or select another with --home."
+        hint = at_terminal(
+            "Create one with `capsa init`, `capsa join` or `capsa recover`, or select another with --home."
+        )
         raise HomeError(f"There is no data directory in {root}.", hint) from None
     except (OSError, ValueError):
         raise HomeError(

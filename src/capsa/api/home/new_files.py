@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from capsa.advice import at_terminal
 from capsa.errors import RefusedError, from_os_error
 from capsa.platform.durable_files import remove_file, replace_file, sync_file, sync_folder
 from capsa.platform.privacy import create_private_file
@@ -36,7 +37,7 @@ def write_new_file(path: Path, data: bytes) -> None:
     except FileExistsError:
         raise RefusedError(f"{path} already exists.", "Choose another name, or delete the file first.") from None
     except OSError as error:
-        raise from_os_error(error, f"{path} cannot be written", "Choose another place with -o.") from None
+        raise from_os_error(error, f"{path} cannot be written", at_terminal("Choose another place with -o.")) from None
 
 
 def _take_name(draft: Path, path: Path) -> None:

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
@@ -140,8 +141,11 @@ def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | No
             read_settings(home.root)
             raise HomeError(
                 "This data directory's store is in a bucket, but capsa.toml does not name it.",
-                "Name the bucket again with 'capsa up --store'. To start with an empty store on this disk, delete "
-                "store/ in the data directory.",
+                advise(
+                    "Name the bucket again with `capsa up --store`. To start with an empty store on this disk, "
+                    "delete store/ in the data directory.",
+                    web="To start with an empty store on this disk, delete store/ in the data directory.",
+                ),
             )
         return None
     from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none

@@ -9,6 +9,7 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import Final, TypeAlias
 
+from capsa.advice import advise
 from capsa.api.home.folder import Home
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import COMMAND_MESSAGES, End, Greet, Greeted
@@ -99,7 +100,7 @@ async def has_node(home: Home) -> bool:
 
 def no_node() -> RefusedError:
     """Return the error of a command that needs a running node."""
-    return RefusedError("The node is not running.", "Start it with 'capsa up'.")
+    return RefusedError("The node is not running.", advise("Start it with `capsa up`."))
 
 
 async def attempts(seconds: float | None, pause: float = RETRY_SECONDS, pause_max: float = 0.0) -> AsyncIterator[bool]:
@@ -161,7 +162,7 @@ async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None, *, sec
         if (session := await _join_starting(home, on_silent)) is not None:
             session.close()
             return
-    raise HomeInUseError("The node has not started.", "See its log, or start it with 'capsa up'.")
+    raise HomeInUseError("The node has not started.", advise("See its log, or start it with `capsa up`."))
 
 
 async def _join_starting(home: Home, on_silent: OnSilent) -> Session | None:

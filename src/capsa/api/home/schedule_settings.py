@@ -108,7 +108,7 @@ def parse_keep_rules(value: object, path: Path) -> KeepRules:
         try:
             rules[name.removeprefix("keep_")] = parse(str(number))
         except UsageError as error:
-            hint = error.hint or f"Write it like {name} = {example}."
+            hint = error.advice or f"Write it like {name} = {example}."
             raise UsageError(f"{name} in {path} cannot be used: {error.message}", hint) from None
     return KeepRules(**rules)
 
@@ -242,7 +242,7 @@ def _key(table: Mapping[str, object], folder: Path, path: Path) -> str:
     try:
         return typed_new_key(key, folder=True)
     except UsageError as error:
-        raise UsageError(f"key in {path} cannot be used: {error.message}", error.hint) from None
+        raise UsageError(f"key in {path} cannot be used: {error.message}", error.advice) from None
 
 
 def _every(table: Mapping[str, object], path: Path) -> int:

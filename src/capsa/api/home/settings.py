@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec import Struct
 
+from capsa.advice import Hint
 from capsa.api.home.addresses import (
     DAV_PORT,
     NOWHERE,
@@ -484,7 +485,7 @@ class _Setting(Struct, frozen=True):
         }
         return parsers[self.name]()
 
-    def _error(self, problem: str, hint: str = "") -> UsageError:
+    def _error(self, problem: str, hint: Hint = "") -> UsageError:
         hint = hint or f"Write it like {self.name} = {ABOUT[self.name][1]}."
         return UsageError(f"{self.name} in {self.path} {problem}", hint)
 
@@ -511,7 +512,7 @@ class _Setting(Struct, frozen=True):
         try:
             return check(text)
         except UsageError as error:
-            raise self._error(f"cannot be used: {error.message}", error.hint) from None
+            raise self._error(f"cannot be used: {error.message}", error.advice) from None
 
     def _addresses(self, check: Callable[[list[str], str, set[str]], tuple[str, ...]]) -> tuple[str, ...]:
         urls = [NOWHERE] if self.value == NOWHERE else self.value
@@ -522,7 +523,7 @@ class _Setting(Struct, frozen=True):
         try:
             return check(urls, self.name, schemes)
         except UsageError as error:
-            raise UsageError(f"{self.path}: {error.message}", error.hint) from None
+            raise UsageError(f"{self.path}: {error.message}", error.advice) from None
 
     def _hosts(self) -> tuple[str, ...]:
         hosts = self.value
@@ -548,7 +549,7 @@ class _Setting(Struct, frozen=True):
         try:
             return check_rate_limit(rate)
         except UsageError as error:
-            raise self._error("is out of range.", error.hint) from None
+            raise self._error("is out of range.", error.advice) from None
 
     def _size(self, low: int = 0, high: int = SIZE_MAX) -> int:
         bounds = f"{low:,} to {high:,} bytes" if high < SIZE_MAX else ""

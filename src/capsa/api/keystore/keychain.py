@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, Protocol, TypeAlias
 
+from capsa.advice import at_terminal
 from capsa.api.home.folder import Home
 from capsa.core.ids import format_id, from_base32, to_base32
 from capsa.core.keystore.key_file import OpenKeystore
@@ -38,7 +39,8 @@ def system_keychain() -> Keychain:
         raise RefusedError("The keychain needs the package keyring.", how_to_add("keychain")) from None
     except Exception as error:  # noqa: BLE001 - three libraries, each with errors of its own
         raise RefusedError(
-            f"This session has no keychain: {error}.", "Log in at the desktop, or unlock without --keychain."
+            f"This session has no keychain: {error}.",
+            at_terminal("Log in at the desktop, or unlock without --keychain."),
         ) from None
     return keychain
 

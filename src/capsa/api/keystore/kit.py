@@ -12,6 +12,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import NOT_SHOWN, SHOWN, WORDS_FILE, Home, read_note
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
@@ -73,7 +74,7 @@ async def try_printed_card(connection: HomeConnection) -> str:
 def check_words(home: Home, text: str, clock: Clock) -> None:
     """Note that the owner has the recovery words; `UsageError` if those in a text are mistyped, or another owner's."""
     if OwnerKeys.from_entropy(read_phrase(text)).owner != home.owner:
-        raise UsageError("These recovery words belong to another owner.", "Print your own with 'capsa kit'.")
+        raise UsageError("These recovery words belong to another owner.", advise("Print your own with `capsa kit`."))
     with suppress(OSError):
         note_tried(home.root, clock)
 

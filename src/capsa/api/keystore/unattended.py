@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.home.places import absolute
@@ -29,9 +30,16 @@ CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
 MEANING: Final = "Anyone who can read that file and the data directory can read and remove all your files."
 WAYS: Final = worded(
-    "Run 'capsa unlock --unattended --passphrase-file FILE' or, on a desktop, 'capsa unlock --keychain'; or give the "
-    f"node's service the systemd credential {CREDENTIAL}.",
-    on_windows="Run 'capsa unlock --keychain', or else 'capsa unlock --unattended --passphrase-file FILE'.",
+    advise(
+        "Run `capsa unlock --unattended --passphrase-file FILE` or, on a desktop, `capsa unlock --keychain`; or give "
+        "the node's service the systemd credential {credential}.",
+        web="Under Settings, let capsa unlock your keys.",
+        credential=CREDENTIAL,
+    ),
+    on_windows=advise(
+        "Run `capsa unlock --keychain`, or else `capsa unlock --unattended --passphrase-file FILE`.",
+        web="Under Settings, let capsa unlock your keys.",
+    ),
 )
 _LONG_ENOUGH_S: Final = 7 * 86400
 """An owner who unlocked the keys for longer has chosen to do that again and again."""

@@ -9,6 +9,7 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import Final, TypeAlias
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.results import KeysState
@@ -41,7 +42,9 @@ OPEN_SECONDS_MAX: Final = KEYS_SECONDS_MAX
 
 def only_unlocked() -> str:
     """Be the passphrase of a program that may use keys only while the home's node keeps them open."""
-    raise LockedError("The keys are locked.", "Give the passphrase, or run 'capsa unlock'.")
+    raise LockedError(
+        "The keys are locked.", advise("Give the passphrase, or run `capsa unlock`.", web="Give the passphrase.")
+    )
 
 
 class Unlocker:
@@ -106,7 +109,10 @@ async def unlock_home(
     if not connection.facts.serving:
         raise RefusedError(
             "The node is not running, and only a running node can keep the keys unlocked.",
-            "Start one with 'capsa up', then run 'capsa unlock' again.",
+            advise(
+                "Start one with `capsa up`, then run `capsa unlock` again.",
+                web="Start one with 'capsa up', then your keys are locked; see Backups again.",
+            ),
         )
     entropy = await unlocker.reveal(home)  # not from the node: only the passphrase can make the keys stay longer
     if keychain:

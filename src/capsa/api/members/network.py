@@ -8,6 +8,7 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import astuple
 
+from capsa.advice import advise
 from capsa.api.home import node_status
 from capsa.api.home.addresses import is_private
 from capsa.api.home.connection import HomeConnection
@@ -84,7 +85,7 @@ async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitat
     if not connection.facts.admitted:
         raise RefusedError(
             "This computer is not a member yet, so it cannot invite.",
-            "Keep 'capsa up' running until a member accepts it.",
+            advise("Keep `capsa up` running until a member accepts it."),
         )
     card = await make_contact_card(connection)
     now, one_time = int(connection.clock.now()), connection.entropy.take(_SEED_SIZE)

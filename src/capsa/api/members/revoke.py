@@ -9,6 +9,7 @@ from typing import Final, TypedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import rescue, try_to_foresee
@@ -144,7 +145,7 @@ async def revoke(
             "Review the consequences again.",
         )
     if stolen and not found.device:
-        raise UsageError("Only a device can be stolen.", "Name one of yours: 'capsa members' lists them.")
+        raise UsageError("Only a device can be stolen.", advise("Name one of yours: `capsa members` lists them."))
     if plan.nodes and not (now or stolen):
         if preview:
             return replace(found, loss=await _look(connection, plan))
@@ -177,7 +178,7 @@ def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[byt
         ids = join([one.node[:ID_SHOWN] for one in named])
         raise RefusedError(
             f"Your computer {named[0].name} ({ids}) is revoked already.",
-            "If it was stolen, run 'capsa rotate' to change the network's secret.",
+            advise("If it was stolen, run `capsa rotate` to change the network's secret."),
         )
 
 
@@ -193,7 +194,10 @@ def _too_much(loss: Loss | None, hindrance: str) -> RefusedError:
         if loss and loss.names
         else "your files cannot be checked"
     )
-    return RefusedError(f"Nothing was revoked: {what}.", f"{hindrance} Try again later, or revoke with --now.".strip())
+    return RefusedError(
+        f"Nothing was revoked: {what}.",
+        hindrance + advise("Try again later, or revoke with --now.", web="Try again later."),
+    )
 
 
 async def rotate_after(connection: HomeConnection, device: str) -> Rotation | None:
@@ -239,7 +243,9 @@ def _ambiguous(
                 meanings.append(f"{format_id(device.node)[:ID_SHOWN]} ({entry.name}'s device {name})")
     return UsageError(
         f"{word!r} matches several members or devices.",
-        f"Give the id of the one that you mean, as 'capsa members' shows it: {', '.join(meanings)}.",
+        at_terminal(
+            "Give the id of the one that you mean, as `capsa members` shows it: {ids}.", ids=", ".join(meanings)
+        ),
     )
 
 

@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.results import Peer
@@ -107,7 +108,7 @@ def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[byte
         hint = " or ".join(f"'{names[name]}'" for name in near[:_NEAR_MAX])
         raise NotFoundError(
             f"No member or device is called {word!r}.",
-            f"Did you mean {hint}?" if hint else "'capsa members' lists them.",
+            f"Did you mean {hint}?" if hint else at_terminal("`capsa members` lists them."),
         )
     return present or past
 
@@ -166,7 +167,7 @@ def find_nodes(
     if not different:
         known = {name.casefold(): name for peer in peers for name in (peer.name, peer.zone, owners[peer.node]) if name}
         near = " or ".join(f"'{known[name]}'" for name in get_close_matches(wanted, known))
-        hint = f"Did you mean {near}?" if near else "'capsa peers' lists them."
+        hint = f"Did you mean {near}?" if near else at_terminal("`capsa peers` lists them.")
         raise NotFoundError(f"No node, owner or zone is called {word!r}.", hint)
     nodes = [peer for peer in peers if any(peer.node in meaning for meaning in different)]
     if len(different) > 1:

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import NamedNode, named_nodes_of
 from capsa.client.members import read_statements
@@ -66,7 +67,7 @@ async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotatio
     if not connection.facts.admitted:
         raise RefusedError(
             "This computer is not a member yet, so it cannot change the network's secret.",
-            "Keep 'capsa up' running until a member accepts it.",
+            advise("Keep `capsa up` running until a member accepts it."),
         )
     statements = {digest(signed): signed for signed in await read_statements(link)}
     roster = Roster.evaluate(network, statements.values())
@@ -75,7 +76,7 @@ async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotatio
     now, (number, commitment) = int(connection.clock.now()), order.newest
     if finish:
         if not number:
-            raise RefusedError("The network's secret was never changed.", "Change it with 'capsa rotate'.")
+            raise RefusedError("The network's secret was never changed.", advise("Change it with `capsa rotate`."))
         change = SecretChange(number, commitment, commitment, now, final=True)
         secret = b""
     else:
@@ -100,7 +101,7 @@ def _check_bounds(connection: HomeConnection, roster: Roster, order: SecretOrder
     if owner not in roster.leaders and order.changes.get(owner, 0) >= OWNER_CHANGES_MAX:
         raise RefusedError(
             f"You have changed the network's secret {OWNER_CHANGES_MAX} times, which is the limit for one member.",
-            "Ask another member to run 'capsa rotate'.",
+            advise("Ask another member to run `capsa rotate`."),
         )
     if order.newest[0] >= _NUMBER_MAX:
         changes = ((read_change(signed), OwnerId(signed.signer)) for signed in statements)

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.running_node import attempts
@@ -127,7 +128,7 @@ def _find_member(roster: Roster, name: str) -> OwnerId:
     found = {entry.owner for entry in entries if entry.owner in subjects}
     found = found or {entry.owner for entry in entries if any(one.node in subjects for one in entry.devices)}
     if not found:
-        raise NotFoundError(f"No member is called {name!r}.", "'capsa members' lists them.")
+        raise NotFoundError(f"No member is called {name!r}.", at_terminal("`capsa members` lists them."))
     if len(found) > 1:
         ids = ", ".join(sorted(format_id(owner)[:ID_SHOWN] for owner in found))
         raise UsageError(f"{name!r} matches several members.", f"Give the id of one: {ids}.")

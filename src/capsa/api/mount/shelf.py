@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.mount.stats import Scope
 from capsa.api.restore.choice import rank_backups, with_later_files
@@ -55,7 +56,7 @@ class Shelf:
         is_uncertain = name == LATEST or name not in self.scopes
         for folder, snapshot in self.unreadable.items():
             if is_uncertain or name == folder:
-                hint = "Try again when more nodes are running. If it is lost, 'capsa forget' removes it."
+                hint = advise("Try again when more nodes are running. If it is lost, `capsa forget` removes it.")
                 raise NotFoundError(f"The snapshot {snapshot.id[:ID_SHOWN]} cannot be read.", hint)
 
     async def open(self, name: str) -> Tree:

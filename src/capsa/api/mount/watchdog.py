@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from math import inf
 from typing import Final
 
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_transfers
 from capsa.errors import CapsaError, DeadlineError
@@ -45,8 +46,12 @@ class Watchdog:
                     del self._waiting[deadline]
         except TimeoutError:
             if not self._has_node:
-                raise DeadlineError("This computer's node does not answer.", "Start it with 'capsa up'.") from None
-            raise DeadlineError("No node that has this answers.", "'capsa status' says which are off.") from None
+                raise DeadlineError(
+                    "This computer's node does not answer.", advise("Start it with `capsa up`.")
+                ) from None
+            raise DeadlineError(
+                "No node that has this answers.", at_terminal("`capsa status` says which are off.")
+            ) from None
 
     async def run(self) -> None:
         """Look once a second while requests wait, until cancelled."""

@@ -7,6 +7,7 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.listings.publications import read_publications
@@ -74,7 +75,9 @@ async def publish(
     if not key:
         raise UsageError("You cannot publish all files at once.", "Name a folder.")
     if not await contents.is_folder(key):
-        raise NotFoundError(f"{key} is not a folder that contains stored files.", "'capsa ls' lists all files.")
+        raise NotFoundError(
+            f"{key} is not a folder that contains stored files.", at_terminal("`capsa ls` lists all files.")
+        )
     name = check_folder_name(name or last_part(key))
     async with snapshots_turn(connection.home.root, _LOCK):
         await _publisher(connection).publish(key, name, replacing=replacing)

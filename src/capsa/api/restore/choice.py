@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice, advise
 from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_status
@@ -46,7 +47,6 @@ from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
-from capsa.shell import quote
 
 NAMED_MAX: Final = 10
 
@@ -160,12 +160,17 @@ async def find_diverged(connection: HomeConnection, chosen: StoredSnapshot) -> l
     )
 
 
-def describe_diverged(key: str, snapshot: Snapshot) -> str:
+def describe_diverged(key: str, snapshot: Snapshot) -> Advice:
     """Say what a result of `find_diverged` means."""
     name = snapshot.id[:ID_SHOWN]
     return (
         f"The snapshot of {show_moment(snapshot.created.timestamp())} ({name}) is from a different computer than the "
-        f"restored one, and may have newer files. To get them, run: capsa restore {quote(key)} --at {name} -o DIR"
+        f"restored one, and may have newer files."
+    ) + advise(
+        "To get them, run: `capsa restore {key} --at={name} -o DIR`",
+        web="They are under Earlier days.",
+        key=key,
+        name=name,
     )
 
 
@@ -284,7 +289,7 @@ def describe_left_out(first: Sequence[str], count: int) -> str:
     more = f" and {count - len(first):,} more" if count > len(first) else ""
     return (
         f"What was stored after the last finished run is not restored: {', '.join(first)}{more}. It comes from an"
-        " unfinished run, from 'capsa put' or from capsa 0.3.0. 'capsa get -r' fetches it."
+        " unfinished run, from 'capsa put' or from capsa 0.3.0. 'capsa get -r PATH' fetches it."
     )
 
 
@@ -293,11 +298,14 @@ def describe_unreadable(newer: StoredSnapshot) -> str:
     return f"The newer snapshot {newer.id[:ID_SHOWN]} cannot be read, so these files may be out of date."
 
 
-def describe_readable(key: str, snapshot: Snapshot) -> str:
+def describe_readable(key: str, snapshot: Snapshot) -> Advice:
     """Say what the result of `find_readable` means."""
-    return (
-        f"The newest backup that can be read in full is that of {show_moment(snapshot.created.timestamp())}: "
-        f"capsa restore {quote(key)} --at {snapshot.id[:ID_SHOWN]} -o DIR"
+    return advise(
+        "The newest backup that can be read in full is that of {time}: `capsa restore {key} --at={id} -o DIR`",
+        web="The newest backup that can be read in full is that of {time}; it is under Earlier days.",
+        time=show_moment(snapshot.created.timestamp()),
+        key=key,
+        id=snapshot.id[:ID_SHOWN],
     )
 
 

@@ -6,6 +6,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
+from capsa.advice import at_terminal
 from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import doubt_about, entered, find_place, is_typed_path, local, without_links
@@ -40,10 +41,13 @@ async def find_key(
     if is_path and keys:
         return await _with_newest_backup(connection, keys, snapshots, at), path
     if is_path and in_place:
-        hint = f"'capsa snapshots' lists the backups. To restore one there, give its name and --into {quote(what)}."
+        hint = at_terminal(
+            "`capsa snapshots` lists the backups. To restore one there, give its name and --into {what}.",
+            what=quote(what),
+        )
         raise NotFoundError(f"No backup was made of {shown(str(path))}.", hint)
     if not (key := await _spelled(contents, what)):
-        raise UsageError("No backup was named.", "'capsa snapshots' lists the folders that have one.")
+        raise UsageError("No backup was named.", at_terminal("`capsa snapshots` lists the folders that have one."))
     if not keys or key in keys:
         return key, None
     if not any(overlap(key, one.prefix) for one in snapshots) and not await anext(contents.scan_folder(key), None):
@@ -139,14 +143,16 @@ def find_origin(
         doubt = f"{top} is backed up as {noted[1]} here" if noted and noted[0] == top else doubt_about(top, root)
         if noted != (top, source.prefix) and doubt:
             raise RefusedError(
-                f"{doubt}.", "Give its local path instead of its name, or choose another location with -o."
+                f"{doubt}.", at_terminal("Give its local path instead of its name, or choose another location with -o.")
             )
     else:
-        raise RefusedError(f"The original location of {key} is not known.", "Name its parent folder with -o.")
+        raise RefusedError(
+            f"The original location of {key} is not known.", at_terminal("Name its parent folder with -o.")
+        )
     path = without_links(top).joinpath(*inner)
     if not path.name or without_links(path.parent) != path.parent:
         raise RefusedError(
             f"{shown(str(path))} is the root directory, or its path contains a symbolic link.",
-            "Choose another place with -o.",
+            at_terminal("Choose another place with -o."),
         )
     return path

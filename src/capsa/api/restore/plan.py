@@ -9,6 +9,7 @@ from typing import TypedDict
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
 from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_diverged, find_unasked
@@ -33,7 +34,6 @@ from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_snapshot, shows
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
 from capsa.runtime import Lane
-from capsa.shell import quote
 
 
 class ArchiveArguments(TypedDict, total=False):
@@ -194,7 +194,9 @@ async def plan_restore(
     if _real(path) in expired:
         raise RefusedError(
             f"The restore of {key} cannot continue: its snapshot was forgotten, and has left the bin.",
-            f"Choose another snapshot with --at, or abandon the restore: capsa restore {quote(key)} --dismiss",
+            at_terminal(
+                "Choose another snapshot with --at, or abandon the restore: `capsa restore {key} --dismiss`", key=key
+            ),
         )
     origin = f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
     await chosen.locate(backup.contents, path, origin)
@@ -203,7 +205,8 @@ async def plan_restore(
     await _survey(connection, backup, chosen, _whole_snapshot(backup, chosen) if is_fresh else None)
     if not chosen.entries and means_snapshot(what, snapshots):
         raise NotFoundError(
-            f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
+            f"{what} means a snapshot, not a folder.",
+            at_terminal("Name the folder: `capsa restore FOLDER --at={what} -o DIR`", what=what),
         )
     if not chosen.entries:
         is_stored = await anext(selected(backup.contents, Selection(key)), None) is not None
@@ -217,7 +220,7 @@ async def plan_restore(
     ):
         raise RefusedError(
             f"It is not known which files were excluded when {key} was stored, so nothing is deleted.",
-            "Leave out --delete, or choose with --at a snapshot that 'capsa backup' made without --time.",
+            at_terminal("Leave out --delete, or choose with --at a snapshot that `capsa backup` made without --time."),
         )
     done.path, done.unmatched = str(path.absolute()), chosen.unmatched
     done.pinned = tuple(Snapshot.of(one) for one in showing if one.name == PINNED and one != snapshot)
@@ -303,7 +306,7 @@ async def _path_in(folder: Path, contents: Contents, key: str, name: str) -> Pat
         return folder / name
     if not (path := without_links(folder)).name:
         raise RefusedError(
-            "The root of the file system cannot be restored as a whole.", "Restore its folders with -o /."
+            "The root of the file system cannot be restored as a whole.", at_terminal("Restore its folders with -o /.")
         )
     return path
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import find_place
 from capsa.api.home.settings import settings_or_defaults
@@ -25,7 +26,6 @@ from capsa.core.files.names import SEPARATOR, folders_of, lies_in
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, NotFoundError, RefusedError
 from capsa.runtime import Lane
-from capsa.shell import quote
 
 
 class BackupFolders(Struct, frozen=True):
@@ -87,7 +87,7 @@ async def write_to_disk(
             if (done := await restore_folder(connection, str(path), None, {"at": "now"})).failed:
                 raise RefusedError(f"A different file is at {path}, and was kept." if done.different else done.failure)
         except CapsaError as error:
-            hint = f"To fetch it into a folder, run: capsa get -r {quote(key)} -o DIR"
+            hint = at_terminal("To fetch it into a folder, run: `capsa get -r {key} -o DIR`", key=key)
             yield FailedFile(key, RefusedError(f"It is back in capsa, but not on the disk. {error.message}", hint))
         else:
             yield path

@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.advice import Hint, at_terminal
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import find_place, note_place
@@ -131,7 +132,7 @@ async def dismiss_restore(connection: HomeConnection, what: str) -> list[str]:
     key, _ = await find_key(connection, what, await find_snapshots(connection), in_place=False)
     if not (dismissed := dismiss_unfinished(connection.home.root, key)):
         raise NotFoundError(
-            f"There is no unfinished restore of {key}.", "'capsa status' lists the unfinished restores."
+            f"There is no unfinished restore of {key}.", at_terminal("`capsa status` lists the unfinished restores.")
         )
     return [str(one.path) for one in dismissed]
 
@@ -141,7 +142,7 @@ def _check_patterns(done: RestoreSummary, options: RestoreArguments) -> None:
     if done.unmatched and done.extra and options.get("delete") and not options.get("allow_unmatched"):
         raise RefusedError(
             f"Nothing was restored or deleted, because the pattern {done.unmatched[0]!r} matches nothing.",
-            "Correct the pattern, or add --allow-unmatched.",
+            at_terminal("Correct the pattern, or add --allow-unmatched."),
         )
 
 
@@ -161,7 +162,9 @@ async def _note_begun(connection: HomeConnection, plan: RestorePlan) -> None:
         backups = [(one.prefix, folder_of(one)) for one in await find_snapshots(connection)]
         contains_backup = any(folder and plan.record.affects(key, str(folder)) for key, folder in backups)
         if plan.record.in_place or find_place(root, plan.path) or contains_backup:
-            error.hint = "Nothing was restored. Free some space there, or restore to another place with -o DIR."
+            error.hint = "Nothing was restored." + at_terminal(
+                "Free some space there, or restore to another place with -o DIR."
+            )
             raise
 
 
@@ -334,17 +337,19 @@ class _Writer:
         if key in self._found.different and self._overwrites and key not in self._replaceable:
             if not self._is_spared(key):
                 return self._saved.refusal(self._found.different[key])
-            hint = "The backup has only an older or inconsistent version of it. Add --overwrite-all to replace it."
+            hint: Hint = "The backup has only an older or inconsistent version of it." + at_terminal(
+                "Add --overwrite-all to replace it."
+            )
         elif isinstance(error.__cause__, PermissionError):
             hint = "Check the permissions, then run the command again."
         elif key not in self._found.different:
-            hint = "Run the command again; --delete removes what is in the way."
+            hint = at_terminal("Run the command again; --delete removes what is in the way.")
         elif self._overwrites:
             if isinstance(error.__cause__, FileExistsError):
                 return _edited(self._found.different[key])
             hint = "It changed during the restore. Run the command again."
         else:
-            hint = "Add --overwrite to replace it."
+            hint = at_terminal("Add --overwrite to replace it.")
         return RefusedError(error.message, hint)
 
 

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import PutSources
@@ -75,10 +76,10 @@ class SavedFiles:
         """Return the error for a file that is not saved."""
         message = f"{shown(str(path))} could not be backed up first, so it was left unchanged."
         if (cause := self._unreadable.get(path)) is None:
-            return RefusedError(message, "Add --no-backup if it may be lost.")
+            return RefusedError(message, at_terminal("Add --no-backup if it may be lost."))
         if isinstance(cause, IntegrityError):  # the node has now noticed the damage, and will store that block again
             return RefusedError(f"{message} Its stored copy has a damaged block.", "Run the command again.")
-        return RefusedError(f"{message} {cause.message}", cause.hint)
+        return RefusedError(f"{message} {cause.message}", cause.advice)
 
     async def _store(self, paths: Collection[Path], top: str) -> dict[Path, Cap]:
         """Store files below the key `top`; return the caps of those that are stored."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Self, TypeAlias
 
+from capsa.advice import at_terminal
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.restore.choice import describe_readable, find_readable
@@ -38,9 +39,9 @@ class RestoreTally:
             found = await find_readable(self._connection, done.key, backup.others, self.unreadable)
             done.readable = Snapshot.of(found) if found else None
         if isinstance(error, CapsaError) and done.readable:
-            error.hint = f"{error.hint} {describe_readable(done.key, done.readable)}"
+            error.advice += describe_readable(done.key, done.readable)
         if backup.damage:
-            self.fail(done.key, CapsaError(backup.damage, "'capsa verify' names what is lost."))
+            self.fail(done.key, CapsaError(backup.damage, at_terminal("`capsa verify` names what is lost.")))
         if self._plan.filter.is_estimate and error is None and not done.failed:
             done.files = done.restored + done.unchanged
 

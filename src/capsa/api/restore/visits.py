@@ -10,6 +10,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final, TypeAlias, TypeVar
 
+from capsa.advice import Hint, advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -218,14 +219,16 @@ class HolderVisits:
                     break
         self._on_wait(())
 
-    def _hint(self) -> str:
-        hint = "Run 'capsa verify'." if self._wait else "Run the command again when one is online, or add --wait."
+    def _hint(self) -> Hint:
+        hint = (
+            advise("Run `capsa verify`.")
+            if self._wait
+            else at_terminal("Run the command again when one is online, or add --wait.")
+        )
         if self.blocks.lacks_space:
-            hint += " The disk is too full to keep all reachable blocks: free some space to need fewer visits."
+            hint += "The disk is too full to keep all reachable blocks: free some space to need fewer visits."
         if any(self._spool.stored.values()):
-            hint += (
-                f" The progress is saved in {shown(str(self._spool.folders[-1]))}; delete it to abandon the restore."
-            )
+            hint += f"The progress is saved in {shown(str(self._spool.folders[-1]))}; delete it to abandon the restore."
         return hint
 
 

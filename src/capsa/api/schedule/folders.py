@@ -12,6 +12,7 @@ from typing import Any, Final, Literal, TypedDict, cast
 
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.backup.history_import import import_folder
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupOrder, BackupSummary
@@ -253,7 +254,9 @@ async def stop_backup(connection: HomeConnection, folder: str | os.PathLike[str]
     """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
     _, key, kept = _find(connection.home.root, os.fspath(folder), None)
     if kept is None:
-        raise NotFoundError(f"{folder} has no schedule on this computer.", "'capsa backup --list' shows them.")
+        raise NotFoundError(
+            f"{folder} has no schedule on this computer.", at_terminal("`capsa backup --list` shows them.")
+        )
     await _change(connection, key, {"stopped": True})
     return key
 
@@ -282,7 +285,7 @@ def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule
     noted = find_place(root, path)
     key = key or (noted[1] if noted and noted[0] == path else own_part(path))
     if not key:
-        raise UsageError(f"{path} has no name to be stored under.", "Give it one with --as.")
+        raise UsageError(f"{path} has no name to be stored under.", at_terminal("Give it one with --as."))
     return path, key, next((rule for rule in rules if rule.key == key), None)
 
 
@@ -313,7 +316,7 @@ def _revised(
     if "daily" in options and "every" in options:
         raise UsageError("--daily and --every cannot be combined.", "Leave out one of them.")
     if options.get("watch") and (rule.stdin_from or path.is_file()):
-        raise UsageError("--watch is for folders.", "Give --every for a single file.")
+        raise UsageError("--watch is for folders.", at_terminal("Give --every for a single file."))
     _check_exclusions(rule)
     if rule.retain:
         parse_duration(rule.retain)  # a day would pass

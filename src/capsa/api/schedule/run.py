@@ -18,6 +18,7 @@ from typing import Final
 
 import msgspec
 
+from capsa.advice import advise
 from capsa.api.backup.order import SCHEDULED, WATCHED, BackupOrder, BackupSummary
 from capsa.api.backup.run import back_up
 from capsa.api.backup.settled import check_folder
@@ -42,7 +43,6 @@ from capsa.errors import (
 from capsa.platform.limits import lower_priority
 from capsa.platform.pipes import has_parent_ended
 from capsa.runtime import loop_time
-from capsa.shell import quote
 
 _log = logging.getLogger(__name__)
 _NICENESS: Final = 10
@@ -139,7 +139,10 @@ async def check_first_run(connection: HomeConnection, rule: FolderRule) -> None:
     async with snapshots_turn(connection.home.root, RESUME_LOCK):
         backups = await list_backups(connection)
     if any((one.key, one.state) == (rule.key, "paused") for one in backups.folders):  # its table was written by hand
-        raise RefusedError(f"The backup of {rule.key} is paused.", f"Run 'capsa resume {quote(rule.key)}'.")
+        raise RefusedError(
+            f"The backup of {rule.key} is paused.",
+            advise("Run `capsa resume {key}`.", web="Choose Restore my folders.", key=rule.key),
+        )
     if not rule.named:
         await _check_own(connection, rule.key)
 

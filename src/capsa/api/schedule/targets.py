@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from capsa.advice import advise
 from capsa.api.backup.targets import store_targets
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.target_places import SystemPlaces
@@ -58,7 +59,11 @@ async def _check_is_plugged_in(
     ):
         raise RefusedError(
             f"{place} is where {expected.computer} had the target {expected.name}, but no disk is mounted there now.",
-            f"Plug in a disk. To use this folder all the same, first run: capsa target remove {expected.id[:ID_SHOWN]}",
+            advise(
+                "Plug in a disk. To use this folder all the same, first run: `capsa target remove {id}`",
+                web="Plug in a disk. To use this folder all the same, first remove that disk under Backups.",
+                id=expected.id[:ID_SHOWN],
+            ),
         )
 
 

@@ -10,6 +10,7 @@ from typing import TypedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.catalog.listing import check_limit
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
@@ -133,7 +134,9 @@ async def _find_published(
 ) -> AsyncIterator[FoundLine]:
     """Yield what fits below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (all members)."""
     if query.scope is not Scope.NEWEST:
-        raise UsageError("Published folders contain only current files.", "Leave out --deleted, --all and --at.")
+        raise UsageError(
+            "Published folders contain only current files.", at_terminal("Leave out --deleted, --all and --at.")
+        )
     folders = await list_folders(connection, path)
     for place in [path] if folders is None else [folder.path for folder in folders]:
         contents = await open_published(connection, place)

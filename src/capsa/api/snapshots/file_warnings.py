@@ -12,6 +12,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.snapshots.series import newest_first
@@ -19,7 +20,6 @@ from capsa.core.files.names import lies_in
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
-from capsa.shell import quote
 
 _PREFIX: Final = "warnings-"
 _CHANGING: Final = "changed during the last backup, so the stored content may be inconsistent."
@@ -27,7 +27,9 @@ _FAILED: Final = "could not be stored by the last backup."
 _IN_CLOUD: Final = "could not be backed up, because the content is only in the cloud."
 _SOME_IN_CLOUD: Final = "has files that could not be backed up, because their content is only in the cloud."
 _REMEDY: Final = "Remove the cause and back up again"
-DOWNLOAD_REMEDY: Final = "Keep such files on this computer, or back up with --download-cloud-files"
+DOWNLOAD_REMEDY: Final = advise(
+    "Keep such files on this computer, or back up with --download-cloud-files", web="Keep such files on this computer"
+)
 
 
 class _Note(Struct, frozen=True, array_like=True):
@@ -84,8 +86,13 @@ def check_file_warnings(root: Path) -> list[Finding]:
             "backup",
             Level.WARNING,
             _describe(files, flaw),
-            f"{remedy}{' on the computer that has the folder' * bool(note.snapshot)},"
-            f" or accept it with: capsa acknowledge {quote(note.key)}",
+            advise(
+                "{remedy}{where}, or accept it with: `capsa acknowledge {key}`",
+                web="{remedy}{where}, or accept it.",
+                remedy=remedy,
+                where=" on the computer that has the folder" * bool(note.snapshot),
+                key=note.key,
+            ),
         )
         for note in HomeNotes(root).read_all(_PREFIX, _Note)
         for files, flaw, remedy in (

@@ -18,6 +18,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.api.snapshots.notes import HomeNotes
@@ -170,7 +171,10 @@ def check_late_backups(root: Path) -> list[Finding]:
             Level.WARNING,
             f"Snapshot {newest} of the computer that this one replaces is later than the backup that was restored."
             + _name_further(folder.further_late),
-            f"Get its files with 'capsa restore FOLDER --at {newest} -o DIR', then run 'capsa acknowledge FOLDER'.",
+            at_terminal(
+                "Get its files with `capsa restore FOLDER --at={newest} -o DIR`, then run `capsa acknowledge FOLDER`.",
+                newest=newest,
+            ),
         )
         for folder in _read(root).values()
         if (newest := folder.late[:ID_SHOWN])

@@ -98,7 +98,7 @@ async def snapshots_turn(
         lock = open_or_create(folder / name)
     except PermissionError as error:
         refusal = access_error(root, [folder / name], error)
-        raise DiskError(refusal.message, refusal.hint) from None
+        raise DiskError(refusal.message, refusal.advice) from None
     except OSError as error:
         raise DiskError(
             f"{folder} cannot be written: {reason_of(error)}.", "Free some space, or look at the disk."

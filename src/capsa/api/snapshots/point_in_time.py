@@ -9,6 +9,7 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import StoredFile, stored_file_of
 from capsa.api.snapshots.listing import Snapshot, allow_for_targets, find_candidates, find_unreadable
@@ -91,7 +92,9 @@ async def _check_readable(connection: HomeConnection, text: str) -> None:
         if snapshot.unchecked:
             raise UnreachableError(f"{name} cannot be read: it may be on {join(snapshot.unchecked)}.", UNPLUGGED_HINT)
         if snapshot.damaged:
-            raise NotFoundError(f"{name} is damaged: its record is lost.", "'capsa snapshots' lists the others.")
+            raise NotFoundError(
+                f"{name} is damaged: its record is lost.", at_terminal("`capsa snapshots` lists the others.")
+            )
         raise UnreachableError(f"No node that answers has {name.lower()}.", "Try again when more nodes are running.")
 
 
@@ -143,7 +146,7 @@ async def bring_back(connection: HomeConnection, key: str, at: When) -> list[Sto
     past = await (await look_back(connection, at, key)).shown()
     selection = Selection(await past.spelling(Selection.spellings(key)))
     if selection.key and not ((await past.look_up(selection.key)).versions or await past.is_folder(selection.key)):
-        raise NotFoundError(f"{selection.key} was not stored then.", "'capsa snapshots' lists the days.")
+        raise NotFoundError(f"{selection.key} was not stored then.", at_terminal("`capsa snapshots` lists the days."))
     now, restorer = await connection.contents(), connection.files().restorer
     wanted = (
         RestoreRequest(found.before, found.key)

@@ -17,12 +17,12 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.home.places import without_links
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.shell import quote
 
 _PREFIX: Final = "restore-"
 
@@ -110,8 +110,10 @@ def check_restores(root: Path) -> list[Finding]:
             "restore",
             Level.WARNING,
             f"The restore of {one.key} to {one.target.decode(errors='backslashreplace')} is not finished.",
-            f"If it is not running, repeat the command to continue, or abandon it: capsa restore {quote(one.key)} "
-            "--dismiss",
+            at_terminal(
+                "If it is not running, repeat the command to continue, or abandon it: `capsa restore {key} --dismiss`",
+                key=one.key,
+            ),
         )
         for one in read_unfinished(root)
     ]

@@ -12,6 +12,7 @@ from typing import Final, TypedDict
 
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.places import absolute
 from capsa.api.keywords import check_keywords
@@ -119,7 +120,9 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
             return address
         raise UsageError(
             f"You have targets at {address.location.decode()} with several services, so it is unclear which you mean.",
-            "Give the endpoint of one of them with --endpoint. For a further service, also give --credentials.",
+            at_terminal(
+                "Give the endpoint of one of them with --endpoint. For a further service, also give --credentials."
+            ),
         )
     remembered = candidates[0]
     return replace(

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.create import SourceReport
 from capsa.api.home.folder import Home
@@ -33,7 +34,7 @@ from capsa.stores.bucket.network_state import list_network_states
 from capsa.stores.bucket.requests import Requests
 
 _COUNT_SECONDS: Final = 20.0
-_NEEDS_CARD: Final = "Give your recovery kit with --kit, or any member's contact card as CARD."
+_NEEDS_CARD: Final = at_terminal("Give your recovery kit with --kit, or any member's contact card as CARD.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +48,9 @@ class OtherStore:
     async def read_into(self, connection: HomeConnection) -> SourceReport:
         place = os.fsdecode(self.address.location)
         if os.path.realpath(connection.home.root) == place:  # noqa: ASYNC240
-            raise UsageError("A data directory cannot be recovered into itself.", "Choose a new folder with --home.")
+            raise UsageError(
+                "A data directory cannot be recovered into itself.", at_terminal("Choose a new folder with --home.")
+            )
         done = await run_task(connection, Task.RECOVER, address=self.address, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes = [f"Your newest catalog in {place} is from {show_moment(done.as_of)}, {age} ago."]
@@ -101,7 +104,7 @@ async def _has_bucket_store(address: TargetAddress) -> bool:
     if await requests.page(OBJECTS):
         raise NotFoundError(
             "This prefix has a node's blocks, but no list of members, which capsa 0.3.0 and older did not store there.",
-            "Recover without --from while another member is online, or from that member's data directory.",
+            at_terminal("Recover without --from while another member is online, or from that member's data directory."),
         )
     return False
 
@@ -114,10 +117,12 @@ def _has_home(root: Path, card: ContactCard | None) -> bool:
         raise RefusedError(f"The card and {root} belong to different networks.", "Use the kit of that network.")
     if home.is_held():
         raise HomeInUseError(
-            f"A node is running in {root}.", "Recover without --from, so that this node answers; or stop it first."
+            f"A node is running in {root}.",
+            at_terminal("Recover without --from, so that this node answers; or stop it first."),
         )
     if (root / FOLDER).exists():
         raise RefusedError(
-            f"The node of {root} keeps its blocks in a bucket.", "Give --from the store that its capsa.toml names."
+            f"The node of {root} keeps its blocks in a bucket.",
+            at_terminal("Give --from the store that its capsa.toml names."),
         )
     return True

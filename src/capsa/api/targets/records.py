@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capsa.advice import Advice
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import OtherTarget
 from capsa.api.targets.listing import ask_targets
@@ -21,6 +22,8 @@ async def list_other_targets(connection: HomeConnection, devices: frozenset[Node
         computer = roster.device_name(device) or format_id(device)[:12]
         sentence, advice = f"The target {target.name} of {computer} is no longer updated.", advise_on_target(target)
         if state == "elsewhere":
-            sentence, advice = f"{target.name} is a target of {computer}, not of this computer.", ""
-        others.append(OtherTarget(target.id, target.name, target.typed_location, computer, state, sentence, advice))
+            sentence, advice = f"{target.name} is a target of {computer}, not of this computer.", Advice()
+        others.append(
+            OtherTarget(target.id, target.name, target.typed_location, computer, state, sentence, advice.text, advice)
+        )
     return tuple(others)

@@ -16,6 +16,7 @@ from contextlib import suppress
 
 from msgspec import Struct
 
+from capsa.advice import Advice, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
@@ -28,7 +29,6 @@ from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget, 
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError, UnreachableError
-from capsa.shell import quote
 
 
 async def offer_releases(connection: HomeConnection, target: str, *, drop_removed: bool) -> None:
@@ -57,9 +57,9 @@ async def choose_collection(connection: HomeConnection, target: str, *, drop_rem
     return Task.COLLECT
 
 
-def advise_emptying(name: str) -> str:
+def advise_emptying(name: str) -> Advice:
     """Return how a full target is freed at once. Give this advice only while deleting from targets is allowed."""
-    return f"To free it now, run: capsa bin empty --target {quote(name)}"
+    return at_terminal("To free it now, run: `capsa bin empty --target={name}`", name=name)
 
 
 class _SortedClaims(Struct):

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
 from capsa.api.targets.inheritance import count_carried, count_inherited
@@ -88,6 +89,12 @@ class TargetUpdate(Struct, frozen=True):
     """Whether another computer of the owner has files that it does not have."""
     warnings: tuple[str, ...] = ()
     """What the update found to be wrong with it, even if that is repaired now."""
+    full_advice: Advice = Advice()
+    """The `advice` as data, with its remedies."""
+
+    def with_failure(self, failure: str, advice: Advice) -> TargetUpdate:
+        """Return this outcome, with why the update failed and what to do about it."""
+        return replace(self, failure=failure, advice=advice.text, full_advice=advice)
 
     def after(self, earlier: Sequence[TargetUpdate]) -> TargetUpdate:
         """Return this outcome, with the work of the `earlier` updates of the same target added."""
@@ -143,7 +150,11 @@ async def add_target(
     if not added.line.is_present and source is None:
         raise RefusedError(
             f"{place} is where the disk of {added.line.name} is mounted, but no disk is mounted there now.",
-            f"Plug in a disk. To use this folder all the same, first run: capsa target remove {added.line.name}",
+            advise(
+                "Plug in a disk. To use this folder all the same, first run: `capsa target remove {name}`",
+                web="Plug in a disk. To use this folder all the same, first remove that disk under Backups.",
+                name=added.line.name,
+            ),
         )
     if bin_days not in (None, added.line.bin_days):
         raise RefusedError(
@@ -206,7 +217,10 @@ async def _update(
             if may_delete is None:
                 raise
             if not await may_delete():
-                full.hint += " Nothing is deleted while 'capsa status' reports a mass change or an incomplete catalog."
+                full.advice += advise(
+                    "Nothing is deleted while `capsa status` reports a mass change or an incomplete catalog.",
+                    web="Nothing is deleted while a mass change or an incomplete catalog is reported.",
+                )
                 raise
             with suppress(NotFoundError, IntegrityError, UnreachableError):  # what is in its bin may go all the same
                 await offer_releases(connection, line.id, drop_removed=drop_removed)
@@ -214,34 +228,48 @@ async def _update(
             try:
                 done = await run_task(connection, collection, line.id, progress=progress)
             except NoSpaceError as still_full:
-                still_full.hint += f" {advise_emptying(line.name)}"
+                still_full.advice += advise_emptying(line.name)
                 raise
             freed = done.freed
     except CapsaError as error:
         if not is_absence(error):
-            return outcome("failed", failure=error.message, advice=error.hint)
-        advice = f"{error.hint} To use a new disk in its place, run 'capsa target add FOLDER'."
-        return outcome("absent", failure=error.message, advice=advice)
+            return outcome("failed").with_failure(error.message, error.advice)
+        advice = error.advice + advise(
+            "To use a new disk in its place, run `capsa target add FOLDER`.",
+            web="To use a new disk in its place, add it under Backups.",
+        )
+        return outcome("absent").with_failure(error.message, advice)
     outcome = partial(outcome, warnings=_warn_of_findings(line.name, done))
     [line] = [one for one in await ask_targets(connection) if one.id == line.id] or [line]
     if done.lacks_claims:
         failure = f"{line.name} may lack files of your revoked computers, because this computer does not have them."
-        advice = (
-            "Plug in their targets, switch on the other computers, and run 'capsa repair'. If data stays lost, "
-            "give it up with 'capsa rm PATH --version N' or 'capsa forget ID'."
+        advice = advise(
+            "Plug in their targets, switch on the other computers, and run `capsa repair`. If data stays lost, "
+            "give it up with `capsa rm PATH --version N` or `capsa forget ID`.",
+            web="Plug in their targets, switch on the other computers, and run 'capsa repair'.",
         )
-        return outcome("failed", done.copied, done.repaired, 0, failure, advice, elsewhere=done.elsewhere)
+        return outcome("failed", done.copied, done.repaired, elsewhere=done.elsewhere).with_failure(failure, advice)
     if done.lacking:
-        advice = "Plug in your other targets, or switch on the other computers, and run 'capsa target sync'."
+        advice = advise(
+            "Plug in your other targets, or switch on the other computers, and run `capsa target sync`.",
+            web="Plug in your other targets, or switch on the other computers, and choose Update now under Backups.",
+        )
         if done.lacking == done.elsewhere:
-            advice = "Plug in your other targets, and run 'capsa target sync'. If they are gone, back up each folder."
+            advice = advise(
+                "Plug in your other targets, and run `capsa target sync`. If they are gone, back up each folder.",
+                web="Plug in your other targets, and choose Update now under Backups. If they are gone, back up "
+                "each folder.",
+            )
         elif (await connection.roster()).revoked_devices(connection.home.owner):
             # An incomplete update passes on no releases, so a recovery may have brought claims that nothing needs.
-            advice += " If 'capsa verify' finds nothing missing, run 'capsa repair --release-unneeded'."
-        return outcome("failed", done.copied, done.repaired, 0, line.failure, advice, elsewhere=done.elsewhere)
+            advice += at_terminal("If `capsa verify` finds nothing missing, run `capsa repair --release-unneeded`.")
+        return outcome("failed", done.copied, done.repaired, elsewhere=done.elsewhere).with_failure(
+            line.failure, advice
+        )
     if line.fault is Condition.DAMAGED:
-        failure, advice = f"{line.name} has lost data during its update.", "Run 'capsa target sync --check'."
-        return outcome("failed", done.copied, done.repaired, 0, failure, advice)
+        failure = f"{line.name} has lost data during its update."
+        advice = advise("Run `capsa target sync --check`.", web="Update it again.")
+        return outcome("failed", done.copied, done.repaired).with_failure(failure, advice)
     if done.is_collection_due and may_delete is not None and await may_delete():
         with suppress(CapsaError):  # the next update tries again
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed
@@ -312,7 +340,7 @@ async def remove_target(
     except CapsaError as error:
         sole_copies = await describe_sole_copies(connection, line)
         if not force:
-            hint = f"{error.hint} If it is permanently lost, add --force.".lstrip()
+            hint = error.advice + at_terminal("If it is permanently lost, add --force.")
             raise type(error)(f"{sole_copies} {error.message}".lstrip(), hint) from None
         await run_task(connection, Task.ABANDON, line.id)
         if loss := sole_copies or (f"{error.message} {error.hint}" if isinstance(error, IntegrityError) else ""):

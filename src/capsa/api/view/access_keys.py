@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from capsa.advice import at_terminal
 from capsa.api.backup.overlaps import check_new_access_key
 from capsa.api.home.access_file import FILE, read_access_keys
 from capsa.api.home.connection import HomeConnection
@@ -66,7 +67,7 @@ class AccessKeys:
                 if name.casefold() in (key.name.casefold(), key.id.casefold()):
                     keys.remove(key)
                     return key
-            raise NotFoundError("No access key has this name.", "'capsa access list' lists them.")
+            raise NotFoundError("No access key has this name.", at_terminal("`capsa access list` lists them."))
 
     @contextmanager
     def _changing(self) -> Iterator[list[AccessKey]]:
@@ -115,7 +116,7 @@ def new_access_key(
         raise UsageError(
             "The lock permission and --longest-lock must be given together, because locked files take space on other "
             "members' disks until the lock expires.",
-            "Give both, as in --can read,add,lock --longest-lock 90d.",
+            at_terminal("Give both, as in --can read,add,lock --longest-lock 90d."),
         )
     return AccessKey(
         name,
@@ -131,7 +132,7 @@ def new_access_key(
 
 def _folder_key(typed: str) -> str:
     if not typed.strip("./"):  # a script's variable may have been empty
-        raise UsageError("--folder names no folder.", "Name one, or give --all-folders.")
+        raise UsageError("--folder names no folder.", at_terminal("Name one, or give --all-folders."))
     if is_reserved(key := typed_new_key(typed, folder=True)):
         raise UsageError(f"No program may reach {key}.", "Choose a name that begins with neither '.capsa-' nor '@'.")
     return key

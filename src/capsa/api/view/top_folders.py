@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager, suppress
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.api.view.objects import NoFolderError, ObjectView
 from capsa.client.commit.changes import Change
 from capsa.client.scan.jobs import PutOptions
@@ -98,7 +99,11 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
     view.sight.contents.check_whole("Nothing can be removed now")
     async for one in view.sight.contents.scan_all(key + SEPARATOR):
         if one.versions:
-            hint = "" if one.current else f"Files in it are only hidden: 'capsa rm -r --hidden {name}' removes them."
+            hint = (
+                ""
+                if one.current
+                else at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
+            )
             raise NotEmptyError(f"{name} is not empty.", hint)
     await view.submit(Change(key, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
 

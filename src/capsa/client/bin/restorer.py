@@ -15,6 +15,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.client.claim.signer import OpenClaim
 from capsa.client.commit.changes import Arrival
 from capsa.client.commit.folders import folders_around
@@ -39,7 +40,7 @@ RESTORED_MAX: Final = 1000
 _TRIES: Final = 3
 _AT_ONCE: Final = 2
 """Requests under way at once: the node has their blocks in memory."""
-_AS: Final = "Restore it under another path with --as."
+_AS: Final = at_terminal("Restore it under another path with --as.")
 
 _Condition: TypeAlias = Callable[[KeyView, VersionEntry], bool]
 
@@ -88,12 +89,12 @@ class PendingRestore(Struct):
         elif info.block == self.root:
             self.error = NotFoundError(
                 f"{self.key} is no longer in the bin: no node has its first block.",
-                "'capsa bin list' shows what can still be restored, such as other versions.",
+                at_terminal("`capsa bin list` shows what can still be restored, such as other versions."),
             )
         else:
             where = f" (bytes {info.start:,} to {info.stop - 1:,})" if info.stop else ""
             what += f": block {format_block_id(info.block)}{where} is lost: no node has it."
-            self.error = IntegrityError(what, "'capsa bin list' shows its other versions.")
+            self.error = IntegrityError(what, at_terminal("`capsa bin list` shows its other versions."))
 
 
 class _IncompleteError(CapsaError):

@@ -16,6 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -52,12 +53,14 @@ class CatalogLostError(NotFoundError):
 
     def __init__(self, cause: NotFoundError) -> None:
         if cause.hint == UNPLUGGED_HINT:
-            super().__init__(f"A part of your catalog cannot be read. {cause.message}", cause.hint)
+            super().__init__(f"A part of your catalog cannot be read. {cause.message}", cause.advice)
             return
         super().__init__(
             "A part of your catalog is damaged or lost on every computer.",
-            "If this lasts, stop the node and run 'capsa --home NEW recover --replaces NAME' with this computer's "
-            "name: the new data directory reads the rest, and earlier catalogs.",
+            at_terminal(
+                "If this lasts, stop the node and run `capsa --home NEW recover --replaces NAME` with this "
+                "computer's name: the new data directory reads the rest, and earlier catalogs."
+            ),
         )
 
 

@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from capsa.advice import Advice, at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.view import KeyView
@@ -19,8 +20,7 @@ from capsa.errors import NotFoundError, UsageError
 ID_LENGTH_MIN: Final = 10
 """The shortest beginning of an id that names a version; a shorter one could be a number, or fit two."""
 _NUMBER_LENGTH_MAX: Final = 9
-_BIN: Final = "'capsa bin list'"
-_SEE_BIN: Final = f"See {_BIN} for what was removed."
+_SEE_BIN: Final = at_terminal("See `capsa bin list` for what was removed.")
 
 Expected: TypeAlias = Callable[[str | None], bool]
 """Whether a key may hold what it does before a version is added: called with the id of its version, None if none."""
@@ -70,11 +70,11 @@ def pick(view: KeyView, wanted: str | None) -> VersionEntry:
         if view.current is None:
             raise _hidden(view) if view.versions else nothing_under(view.key)
         return view.current
-    named = _named(view, wanted, _history(view))
+    named = _named(view, wanted, _see_history(view))
     present = [entry for entry in named if entry in view.versions]
     if not present:
         what = "was removed" if named else "does not exist"
-        raise NotFoundError(f"Version {wanted} of {view.key} {what}.", f"{_history(view)} lists the versions.")
+        raise NotFoundError(f"Version {wanted} of {view.key} {what}.", _see_history(view))
     return _only(present, view, wanted)
 
 
@@ -84,18 +84,22 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     Raises `NotFoundError` if it does not exist, or was not removed, and `UsageError` if `wanted` is neither number nor
     id.
     """
-    if view.hidden and (wanted is None or view.hidden in _named(view, wanted, _BIN)):
+    if view.hidden and (wanted is None or view.hidden in _named(view, wanted, _SEE_BIN)):
         return view.hidden
     if not view.removed:
         what = "is stored, and not in the bin" if view.versions else "was never stored, or is unknown to this computer"
-        older = f"{_history(view)} lists its versions, and 'capsa get --version' fetches one."
+        older = at_terminal(
+            "`capsa history {key}` lists its versions, and `capsa get {key} --version N` fetches one.", key=view.key
+        )
         raise NotFoundError(f"{view.key} {what}.", older if len(view.versions) > 1 else _SEE_BIN)
     binned = _binned(view)
     if not binned:
-        raise NotFoundError(f"{view.key} was moved, and is not in the bin.", "'capsa find' finds files by name.")
+        raise NotFoundError(
+            f"{view.key} was moved, and is not in the bin.", at_terminal("`capsa find` finds files by name.")
+        )
     if wanted is None:
         return binned[0]
-    named = _named(view, wanted, _BIN)
+    named = _named(view, wanted, _SEE_BIN)
     removed = [entry for entry in named if entry in binned]
     if not removed:
         what = "was not removed" if named else "does not exist"
@@ -103,11 +107,11 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     return removed[-1] if _is_number(wanted) else _only(removed, view, wanted)
 
 
-def _named(view: KeyView, wanted: str, listing: str) -> list[VersionEntry]:
+def _named(view: KeyView, wanted: str, listing: Advice) -> list[VersionEntry]:
     if not _is_number(wanted) and len(wanted) < ID_LENGTH_MIN:
         raise UsageError(
             f"{wanted!r} is not a version.",
-            f"Give a number, or at least {ID_LENGTH_MIN} characters of an id, as {listing} prints them.",
+            f"Give a number, or at least {ID_LENGTH_MIN} characters of an id." + listing,
         )
     return [entry for entry, place in _numbers(view).items() if _is_named(entry, place, wanted)]
 
@@ -145,10 +149,12 @@ def _is_named(entry: VersionEntry, place: int, wanted: str) -> bool:
     return version_id(entry).startswith(wanted.lower())
 
 
-def _history(view: KeyView) -> str:
-    return f"'capsa history {view.key}'"
+def _see_history(view: KeyView) -> Advice:
+    return at_terminal("`capsa history {key}` lists the versions.", key=view.key)
 
 
 def _hidden(view: KeyView) -> NotFoundError:
-    hint = f"'capsa bin restore {view.key}' restores it, and {_history(view)} lists its versions."
+    hint = at_terminal(
+        "`capsa bin restore {key}` restores it, and `capsa history {key}` lists its versions.", key=view.key
+    )
     return NotFoundError(f"A program has deleted {view.key}.", hint)

@@ -14,6 +14,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.client.claim.journal import Journal, SeenFile
 from capsa.client.commit.changes import ClashError
 from capsa.client.commit.writer import Catalog
@@ -282,8 +283,9 @@ class LinkClashError(ClashError):
     def __init__(self, key: str, other: str) -> None:
         super().__init__(key, other)
         self.message = f"{key} is a link now, but files are stored below it: they are kept."
-        self.hint = (
-            f"Store the folder that it leads to with --as {quote(key)}, or move them to the bin with 'capsa rm -r'."
+        self.hint = at_terminal(
+            "Store the folder that it leads to with --as {key}, or move them to the bin with `capsa rm -r`.",
+            key=quote(key),
         )
         self.args = (self.message,)
 

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.client.catalog.contents import Contents
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.folders import folders_around, forget_folders
@@ -191,7 +192,9 @@ def _decide(
     if edit.ended or edit.renews:
         before.check_whole("Nothing can be removed now")
     if len(transaction.ended) + sum(isinstance(one, VersionEntry) for one in edit.ended) > VERSIONS_MAX:
-        raise BusyError(f"{change.key} has too many versions to remove at once.", "Try again, or use 'capsa rm'.")
+        raise BusyError(
+            f"{change.key} has too many versions to remove at once.", advise("Try again, or use `capsa rm`.")
+        )
     return edit
 
 
@@ -232,6 +235,9 @@ class ClashError(RefusedError):
     def __init__(self, key: str, other: str) -> None:
         super().__init__(
             f"{key} cannot be stored: {other} is stored, and a file cannot also be a folder.",
-            "Store it under another path with --as, or use 'put -r --new-version', which moves the old one to the bin.",
+            at_terminal(
+                "Store it under another path with --as, or use 'put -r --new-version', which moves the old one to "
+                "the bin."
+            ),
         )
         self.other = other

@@ -9,6 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
+from capsa.advice import Hint, at_terminal
 from capsa.client.claim.signer import OpenClaim
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -23,17 +24,17 @@ STAGED_SIZE: Final = 32 * 1024 * 1024
 class NoHolderError(UnreachableError):
     """No holder has a new file, or its name. Without a `reason`, the other nodes are the cause."""
 
-    def __init__(self, key: str, reason: str = "", hint: str = "") -> None:
+    def __init__(self, key: str, reason: str = "", hint: Hint = "") -> None:
         if reason:
             super().__init__(f"{key} was not stored, because it needs a copy outside this computer. {reason}", hint)
         else:
             message = f"No other computer accepted {key}: they are offline or full."
-            super().__init__(message, "'capsa status' says which.")
+            super().__init__(message, at_terminal("`capsa status` says which."))
         self._reason = reason
 
     def for_key(self, key: str) -> NoHolderError:
         """Return the same refusal for another file."""
-        return NoHolderError(key, self._reason, self.hint)
+        return NoHolderError(key, self._reason, self.advice)
 
 
 def is_alone(others_wanted: int, durable: int) -> bool:

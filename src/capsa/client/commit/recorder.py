@@ -448,7 +448,7 @@ class CatalogTransaction:
             if not isinstance(error, UnreachableError):
                 raise
             reason = error.message if request.needs_target else ""
-            raise NoHolderError(self.entries[0].key, reason, error.hint) from None
+            raise NoHolderError(self.entries[0].key, reason, error.advice) from None
         # A node of an older capsa, which offers no head, may still be running.
         if request.needs_holder and not request.needs_target and not published.members:
             raise NoHolderError(self.entries[0].key)

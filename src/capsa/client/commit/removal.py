@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import Expected, pick, version_id
@@ -177,5 +178,7 @@ def _choose(view: KeyView, wanted: str | None, now: float) -> tuple[VersionEntry
 
 async def _failed(contents: Contents, key: str, error: CapsaError) -> Removed:
     if isinstance(error, NotFoundError) and await contents.is_folder(key):
-        error = NotFoundError(f"{key} is a folder, not a file.", f"'capsa rm -r {key}' removes everything in it.")
+        error = NotFoundError(
+            f"{key} is a folder, not a file.", at_terminal("`capsa rm -r {key}` removes everything in it.", key=key)
+        )
     return Removed(key, error=error)

@@ -317,5 +317,5 @@ class FileFailedError(CapsaError):
     """One file could not be read or sealed."""
 
     def __init__(self, reason: CapsaError) -> None:
-        super().__init__(reason.message, reason.hint)
+        super().__init__(reason.message, reason.advice)
         self.reason = reason

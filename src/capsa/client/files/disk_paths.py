@@ -11,6 +11,7 @@ import os
 import sys
 from pathlib import Path, PurePath
 
+from capsa.advice import Hint, at_terminal
 from capsa.core.files.filenames import spell, unspell
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import UNFINISHED, UNFINISHED_MARK, names_drive
@@ -81,10 +82,12 @@ def is_unfinished(folder: str | os.PathLike[str], mode: int) -> bool:
     return mode == UNFINISHED if HAS_MODES else status_of(Path(folder, UNFINISHED_MARK), follow=False) is not None
 
 
-def hint_on_name(error: OSError) -> str:
+def hint_on_name(error: OSError) -> Hint:
     """Return a hint if a file system refuses a name: vfat takes no line breaks, APFS only UTF-8."""
     refused = error.errno in {errno.EILSEQ, errno.EINVAL}
-    return "This file system may not allow such a name. Choose another place with -o." if refused else ""
+    return (
+        "This file system may not allow such a name." + at_terminal("Choose another place with -o.") if refused else ""
+    )
 
 
 def status_of(path: str | os.PathLike[str], *, follow: bool = True) -> Status | None:

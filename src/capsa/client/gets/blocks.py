@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
+from capsa.advice import at_terminal
 from capsa.core.encryption import unseal
 from capsa.core.files.chunks import open_page
 from capsa.core.files.pages import BlockRef
@@ -81,7 +82,7 @@ class PatientBlocks:
                     failed_at, came_before = loop.time(), self._came
                 if loop.time() >= failed_at + self._patience:
                     if self._came == came_before:
-                        raise NothingComesError(error.message, error.hint) from None
+                        raise NothingComesError(error.message, error.advice) from None
                     raise
                 await asyncio.sleep(_AGAIN_SECONDS)
             else:
@@ -101,10 +102,11 @@ class LastingBlocks:
             return await self._blocks.fetch(block, size)
         except NotFoundError as error:
             if error.hint == UNPLUGGED_HINT:
-                raise IntegrityError(error.message, error.hint) from None
+                raise IntegrityError(error.message, error.advice) from None
             raise IntegrityError(
                 "A block of this file is lost: no node of the network has it.",
-                "If you have the file elsewhere, put it again. 'capsa history' lists its other versions.",
+                "If you have the file elsewhere, put it again."
+                + at_terminal("`capsa history` lists its other versions."),
             ) from None
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:

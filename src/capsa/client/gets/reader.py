@@ -13,6 +13,7 @@ from typing import Protocol
 from blake3 import blake3
 from msgspec.structs import replace
 
+from capsa.advice import Hint, at_terminal
 from capsa.client.gets.blocks import BlockSource, PageCache
 from capsa.client.gets.target_file import PartFile
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -119,7 +120,7 @@ class FileReader:
 
         Continues an interrupted fetch of the whole file, after checking its part file. That of a span begins anew.
         """
-        check_is_file(root, "Restore it with 'capsa get -r' and its path.")
+        check_is_file(root, at_terminal("Restore it with `capsa get -r PATH`."))
         tag = "" if span is None else f".{span[0]}-{span[1]}"
         make = partial(PartFile, target, cap.root, overwrite=overwrite, tag=tag)
         part = await open_part(self._workers, Lane.SEAL, make)
@@ -318,7 +319,7 @@ def check_digest(root: Root, digest: blake3) -> None:
         raise IntegrityError("The file does not match its digest.", "Ask the person who gave you the cap.")
 
 
-def check_is_file(root: Root, hint: str) -> None:
+def check_is_file(root: Root, hint: Hint) -> None:
     """Raise `RefusedError` for a link or a folder."""
     if root.kind is not Kind.FILE:
         raise RefusedError(f"{root.name} is a {root.kind.name.lower()}, not a file.", hint)

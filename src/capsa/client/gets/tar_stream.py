@@ -9,6 +9,7 @@ import unicodedata
 from decimal import Decimal
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import as_text
 from capsa.client.gets.attributes import PRIVILEGED
 from capsa.client.gets.order import hard_link_identity
@@ -56,7 +57,7 @@ class TarStream:
         """Return the root page of a version. If this raises `CapsaError`, the stream can go on without it."""
         special = (attributes := read_attributes(version)) and attributes.special
         if special == "socket":
-            raise RefusedError("A tar stream cannot hold a socket.", "Leave it out with --exclude.")
+            raise RefusedError("A tar stream cannot hold a socket.", at_terminal("Leave it out with --exclude."))
         if special == "device" and not self._privileged:
             raise RefusedError(f"It is a device{PRIVILEGED}.")
         check_root(root := await self._reader.open(version.cap), version)

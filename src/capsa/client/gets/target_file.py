@@ -18,6 +18,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import hint_on_name
 from capsa.client.gets.attributes import Outfit
 from capsa.core.files.restore_paths import PART_SUFFIX
@@ -134,11 +135,17 @@ class OpenTarget(ABC):
     def _failed(self, error: OSError, path: Path | None = None) -> CapsaError:
         path = path or self.target
         if error.errno == errno.ENOENT and not path.parent.is_dir():
-            return NotFoundError(f"There is no folder {path.parent}.", "Create it first, or choose another with -o.")
+            return NotFoundError(
+                f"There is no folder {path.parent}.", at_terminal("Create it first, or choose another with -o.")
+            )
         if error.errno == errno.EEXIST:
-            return RefusedError(f"{path} exists already.", "Use --force to replace it, or -o for another place.")
+            return RefusedError(
+                f"{path} exists already.", at_terminal("Use --force to replace it, or -o for another place.")
+            )
         if error.errno == errno.ELOOP:
-            return RefusedError(f"{path} is a symbolic link.", "Remove it, or choose another place with -o.")
+            return RefusedError(
+                f"{path} is a symbolic link.", at_terminal("Remove it, or choose another place with -o.")
+            )
         full = error.errno in {errno.ENOSPC, errno.EDQUOT}
         hint = "Free some space, then run 'get' again: it continues where it stopped." if full else hint_on_name(error)
         return from_os_error(error, f"{path} cannot be written", hint)
@@ -265,7 +272,7 @@ class PartFile(OpenTarget):
         if lacking > 0 and lacking > purgeable_size(self.path.parent, free):
             raise NoSpaceError(
                 f"The disk is too full for {self._target}: {size - self._size:,} more bytes are needed.",
-                "Free some space, or choose another place with -o.",
+                at_terminal("Free some space, or choose another place with -o."),
             )
 
     def flush(self) -> None:
@@ -336,7 +343,8 @@ class PartFile(OpenTarget):
                 raise
             os.close(descriptor)
         raise RefusedError(
-            f"{self.path} is in use by other gets.", "Wait until they end, or choose another place with -o."
+            f"{self.path} is in use by other gets.",
+            at_terminal("Wait until they end, or choose another place with -o."),
         )
 
     def _open_writable(self) -> int:
@@ -357,7 +365,8 @@ class PartFile(OpenTarget):
         opened = read_status(descriptor)
         if not stat.S_ISREG(opened.st_mode) or own_account() not in (opened.st_uid, 0):
             raise RefusedError(
-                f"{self.path} is not a regular file, or not yours.", "Remove it, or choose another place with -o."
+                f"{self.path} is not a regular file, or not yours.",
+                at_terminal("Remove it, or choose another place with -o."),
             )
         try:
             lock_file(descriptor)
@@ -378,9 +387,13 @@ class PartFile(OpenTarget):
     def _refuse_existing(self) -> None:
         """Raise `RefusedError` if the target may not be replaced. Devices never are, even with `overwrite`."""
         if not stat.S_ISREG(self._mode_there(follow=True) or stat.S_IFREG):
-            raise RefusedError(f"{self._target} is not a regular file.", "Choose another place with -o; - is stdout.")
+            raise RefusedError(
+                f"{self._target} is not a regular file.", at_terminal("Choose another place with -o; - is stdout.")
+            )
         if not self._overwrite and self._mode_there(follow=False) is not None:
-            raise RefusedError(f"{self._target} exists already.", "Use --force to replace it, or -o for another place.")
+            raise RefusedError(
+                f"{self._target} exists already.", at_terminal("Use --force to replace it, or -o for another place.")
+            )
 
     def _mode_there(self, *, follow: bool) -> int | None:
         """Return type and permission bits of the target, or of the file that it links to; None if there is none."""

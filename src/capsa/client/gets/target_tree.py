@@ -17,6 +17,7 @@ from typing import Final, TypeAlias
 
 from blake3 import blake3
 
+from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import hint_on_name
 from capsa.client.gets.attributes import PRIVILEGED, Outfit
 from capsa.core.catalog.entries import VersionEntry
@@ -49,7 +50,7 @@ from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_s
 _OPEN_MAX: Final = 32
 """Folders that are kept open, for the next files in them."""
 _UNSYNCED_MAX: Final = 64
-_OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
+_OTHER_PLACE: Final = at_terminal("Use --force to replace it, or -o for another place.")
 _OTHER_CASE: Final = "a name there that differs only in upper and lower case"
 _AT_ONCE_SIZE: Final = 1024 * 1024
 _SLICE_SIZE: Final = 64 * 1024 * 1024
@@ -339,7 +340,7 @@ class TargetTree:
         except (FileNotFoundError, NotADirectoryError, FileExistsError) as error:
             if isinstance(error, FileNotFoundError) and not make:
                 raise NotFoundError(f"There is no folder {self.root}.") from None
-            raise RefusedError(f"{self.root} is not a folder.", "Choose another place with -o.") from None
+            raise RefusedError(f"{self.root} is not a folder.", at_terminal("Choose another place with -o.")) from None
         except OSError as error:
             raise _cannot(error, self.root) from error
 

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
 from capsa.client.link import HomeLink
@@ -198,7 +199,9 @@ class FileOffloader:
 
     async def _nothing(self, key: str) -> NotFoundError:
         if await self._contents.is_folder(key):
-            return NotFoundError(f"{key} is a folder, not a file.", f"'capsa offload -r {key}' offloads all in it.")
+            return NotFoundError(
+                f"{key} is a folder, not a file.", at_terminal("`capsa offload -r {key}` offloads all in it.", key=key)
+            )
         return nothing_under(key)
 
     async def _carry_out(self, files: Sequence[_File]) -> list[Offloaded]:
@@ -264,7 +267,7 @@ async def ask_room(link: HomeLink, claims: Sequence[ClaimId] = ()) -> RoomReply 
 
 
 def _unknown(what: str) -> UnreachableError:
-    return UnreachableError(f"Its copies are not known, so {what}.", "Run 'capsa repair', then try again.")
+    return UnreachableError(f"Its copies are not known, so {what}.", advise("Run `capsa repair`, then try again."))
 
 
 def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> UnreachableError:

@@ -14,6 +14,7 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.commit.recorder import Recorder
@@ -109,7 +110,9 @@ class Publisher:
         async def remove(now: Published) -> Sequence[Folder]:
             left = [one for one in now.folders if one.name != name]
             if len(left) == len(now.folders):
-                raise NotFoundError(f"No folder is published as {name}.", "'capsa publish' lists what you publish.")
+                raise NotFoundError(
+                    f"No folder is published as {name}.", at_terminal("`capsa publish` lists what you publish.")
+                )
             return left
 
         await self._change(remove)

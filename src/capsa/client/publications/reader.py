@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
@@ -67,7 +68,7 @@ def find_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, li
         return SIGN + first, by_id
     called = [name for name in members.values() if name and _begins(rest, name)]
     if not called:
-        raise NotFoundError(f"No member is called {first!r}.", "'capsa ls @' lists who publishes what.")
+        raise NotFoundError(f"No member is called {first!r}.", at_terminal("`capsa ls @` lists who publishes what."))
     length = max(map(len, called))  # a name may have a slash
     exact = [owner for owner, name in members.items() if name == rest[:length]]
     alike = [owner for owner, name in members.items() if len(name) == length and _begins(rest, name)]
@@ -88,10 +89,11 @@ def find_folder(asked: str, publishers: Iterable[PublishingMember], members: Map
     if len({one.owner for one in there}) > 1 and (len(found) > 1 or not name):
         ids = " or ".join(f"{SIGN}{format_id(one.owner)[:_ID_SHOWN]}" for one in there)
         raise UsageError(
-            f"Several members are called {member[1:]}.", f"Write {ids}, as 'capsa members' shows their ids."
+            f"Several members are called {member[1:]}.",
+            advise("Write {ids}, as `capsa members` shows their ids.", ids=ids),
         )
     if not there:
-        raise NotFoundError(f"{member[1:]} publishes nothing.", "'capsa ls @' lists who publishes what.")
+        raise NotFoundError(f"{member[1:]} publishes nothing.", at_terminal("`capsa ls @` lists who publishes what."))
     if not found:
         folders = ", ".join(f"{member}/{folder.name}" for one in there for folder in one.published.folders)
         what = f"{member[1:]} publishes no folder {name!r}" if name else f"{member} stands for all that is published"
@@ -131,7 +133,9 @@ async def open_shared(link: HomeLink, reader: FileReader, cap: Cap) -> OthersCon
     """Return the files of a folder that was shared by this cap; raises `RefusedError` if it is the cap of a file."""
     root = await reader.open(cap)
     if root.media_type != MEDIA_TYPE_SNAPSHOT:
-        raise RefusedError("This is the cap of a file, not of a folder.", "Fetch it with 'capsa get', without -r.")
+        raise RefusedError(
+            "This is the cap of a file, not of a folder.", at_terminal("Fetch it with `capsa get`, without -r.")
+        )
     record = SnapshotRecord.parse(root.inline)
     if record.prefix and not is_sound(record.prefix):
         raise FormatError("A shared folder has an invalid name.")

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from capsa.advice import Hint, advise, at_terminal
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import Expected, version_id
@@ -143,9 +144,14 @@ class Mover:
         may_exist = route.source == route.target or route.replaces or (is_folder and route.merge)
         if may_exist or not await contents.views(below, 1):
             return
-        into = f"Write {route.target}/ to put it into that folder"
-        merging = ", or add --merge to merge the two folders, for example after an interruption." if is_folder else "."
-        raise RefusedError(f"{route.source} cannot be {route.done}: the folder {route.target} exists.", into + merging)
+        hint: Hint = f"Write {route.target}/ to put it into that folder."
+        if is_folder:
+            hint = at_terminal(
+                "Write {target}/ to put it into that folder, or add --merge to merge the two folders, for example "
+                "after an interruption.",
+                target=route.target,
+            )
+        raise RefusedError(f"{route.source} cannot be {route.done}: the folder {route.target} exists.", hint)
 
     async def carry(
         self, route: Route, expected: Expected | None = None, make_way: MakeWay | None = None
@@ -380,7 +386,7 @@ class Mover:
             raise DiskError(f"{done}, but its data is {BORROWED_PLACE}.", BORROWED_HINT)
         if any(one.grade is Grade.LOST for one in (await ask_replication(self._link, sorted(claims))).values()):
             raise IntegrityError(
-                f"{done}, but the target no longer has all its data.", "'capsa verify' names the files."
+                f"{done}, but the target no longer has all its data.", at_terminal("`capsa verify` names the files.")
             )
 
     async def _lacks_chunks(self, route: Route, one: _Carried) -> bool:
@@ -544,7 +550,9 @@ def _check_key(route: Route, step: Step) -> None:
 
 def _missing(route: Route, key: str, *, lost: bool) -> CapsaError:
     if lost:
-        return IntegrityError(f"{key} cannot be {route.done}: no node has all of it.", f"Run 'capsa verify {key}'.")
+        return IntegrityError(
+            f"{key} cannot be {route.done}: no node has all of it.", advise("Run `capsa verify {key}`.", key=key)
+        )
     return UnreachableError(
         f"{key} cannot be {route.done} now: no node that answers has all of it.",
         "Run the command again when more nodes are running.",

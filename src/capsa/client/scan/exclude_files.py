@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import status_of
 from capsa.client.scan.exclusions import (
     IGNORE_SIZE_MAX,
@@ -27,7 +28,9 @@ from capsa.platform.folders import HAS_WINDOWS_NAMES
 from capsa.platform.pipes import is_descriptor_path
 
 _ALWAYS_SET: Final = ("HOME", "USER", "LOGNAME", "USERPROFILE", "USERNAME", "APPDATA", "LOCALAPPDATA")
-MISSING_HINT: Final = "If a schedule names it, create the file, or give the schedule again with --exclude-file ''."
+MISSING_HINT: Final = at_terminal(
+    "If a schedule names it, create the file, or give the schedule again with --exclude-file ''."
+)
 
 
 class ExcludedFileError(UsageError):

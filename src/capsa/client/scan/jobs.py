@@ -10,6 +10,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.client.copies.counts import VersionCopies
 from capsa.client.scan.sources import Fingerprint, Source
 from capsa.core.catalog.entries import VersionEntry
@@ -203,7 +204,9 @@ def check_put_key(key: str) -> None:
             check_name(name)  # raises the right error
         check_name(name_on_page(name))
     except FormatError as error:
-        raise UsageError(f"{key} cannot be stored: {error.message}", "Store it under another path with --as.") from None
+        raise UsageError(
+            f"{key} cannot be stored: {error.message}", at_terminal("Store it under another path with --as.")
+        ) from None
 
 
 class Batches:

@@ -13,6 +13,7 @@ from typing import Final, Protocol
 from blake3 import blake3
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import encode_path
 from capsa.core.files.attributes import ACCESS_ACL, without_acl
 from capsa.core.files.filenames import spell_target
@@ -202,8 +203,10 @@ class FileSource(Source):
         if not stat.S_ISREG(self._before.st_mode):
             os.close(descriptor)
             if stat.S_ISDIR(self._before.st_mode):
-                raise UsageError(f"{path} is a folder.", "Name the files in it, or store folders with -r.")
-            raise RefusedError(f"{path} is not a regular file.", "To store its output, use stdin: put - --as NAME.")
+                raise UsageError(f"{path} is a folder.", at_terminal("Name the files in it, or store folders with -r."))
+            raise RefusedError(
+                f"{path} is not a regular file.", at_terminal("To store its output, use stdin: put - --as NAME.")
+            )
         self._file = FileIO(descriptor)
         self.size = self._before.st_size
         self._describe(self._before, descriptor)

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.client.files.disk_paths import encode_name, encode_path, is_unfinished, name_of, part_of, status_of
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
@@ -38,7 +39,9 @@ from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, name
 
 _SURELY_SHORT: Final = 256
 """Characters of a path that every system takes."""
-_DOWNLOAD_HINT: Final = "Keep it on this computer, or back up with --download-cloud-files."
+_DOWNLOAD_HINT: Final = advise(
+    "Keep it on this computer, or back up with --download-cloud-files.", web="Keep it on this computer."
+)
 
 
 class Skipped(Struct, frozen=True):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Final, TypeAlias
 
+from capsa.advice import advise
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
@@ -58,7 +59,9 @@ async def remove_added(
     added = [view async for view in find_added(today, past, folder)]
     reasons = await _find_reasons_to_keep(today, past, before, added) if added else {}
     for key, reason in reasons.items():
-        yield Removed(key, error=RefusedError(f"{key} stays: {reason}.", "Check it, and remove it with 'capsa rm'."))
+        yield Removed(
+            key, error=RefusedError(f"{key} stays: {reason}.", advise("Check it, and remove it with `capsa rm`."))
+        )
     if chosen := {view.key: version_id(view.versions[0]) for view in added if view.key not in reasons}:
         await confirm(list(chosen))
         confirmed = set(chosen.values())

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from capsa.advice import advise
 from capsa.client.catalog.contents import Contents
 from capsa.client.claim.again import Claimer
 from capsa.client.copies.replication import find_irreplaceable, glance_at_summary
@@ -375,15 +376,20 @@ def _still_shown(snapshots: Sequence[StoredSnapshot]) -> UnreachableError:
     return UnreachableError(
         f"The files are still in {_named(snapshots, 'snapshot')}: a change now would lose the last copy on another "
         "computer.",
-        "Run the command again when the holders are online and have a little space. 'capsa forget ID' works now, but "
-        "may cost your only backup on other computers.",
+        advise(
+            "Run the command again when the holders are online and have a little space. `capsa forget ID` works now, "
+            "but may cost your only backup on other computers.",
+            web="Try again when the holders are online and have a little space.",
+        ),
     )
 
 
 def _still_shown_by_damaged(snapshots: Sequence[StoredSnapshot]) -> IntegrityError:
     return IntegrityError(
         f"The files are still in {_named(snapshots, 'damaged snapshot')}.",
-        "A damaged snapshot cannot be changed. Restore what you need of it, then remove it with 'capsa forget ID'.",
+        advise(
+            "A damaged snapshot cannot be changed. Restore what you need of it, then remove it with `capsa forget ID`."
+        ),
     )
 
 

@@ -13,6 +13,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Hint, advise, join_advice
 from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
 from capsa.core.ids import BlockId, NodeId, format_id
 from capsa.core.text.quantities import join
@@ -50,20 +51,23 @@ def describe(gaps: Iterable[Gap]) -> str:
     return f"the newest catalog from {join([gap.called for gap in gaps])} cannot be read"
 
 
-def remedy(gaps: Iterable[Gap]) -> str:
+def remedy(gaps: Iterable[Gap]) -> Hint:
     """Return what helps."""
     if not (members := [gap for gap in gaps if not gap.revoked]):
         return "Try again when the computers with its copies are on."
     if_lost = (advise_if_lost(gap.device, gap.called if members[1:] else "it") for gap in members)
-    return f"Switch on that computer, or those with its copies. {' '.join(if_lost)}"
+    return join_advice("Switch on that computer, or those with its copies.", *if_lost)
 
 
-def advise_if_lost(device: bytes, name: str) -> str:
+def advise_if_lost(device: bytes, name: str) -> Hint:
     """Say what to do about a lost computer of the owner: only a replacement takes over its backups."""
     short = format_id(device)[:_ID_SHOWN]
-    return (
-        f"If {name} is lost, run 'capsa recover --replaces {short}' if this computer replaces it, "
-        f"or else 'capsa revoke {short}'."
+    return advise(
+        "If {name} is lost, run `capsa recover --replaces={short}` if this computer replaces it, or else "
+        "`capsa revoke {short}`.",
+        web="If {name} is lost, replace it, or remove it under Network.",
+        name=name,
+        short=short,
     )
 
 

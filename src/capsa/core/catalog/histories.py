@@ -8,6 +8,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Versioning, labels_of
 from capsa.core.catalog.markers import Marker
@@ -125,7 +126,7 @@ def exists_already(key: str) -> RefusedError:
     """Return the error for a key that holds other bytes."""
     return RefusedError(
         f"{key} is already stored with different content.",
-        "--new-version adds a version; --as stores it under another path.",
+        at_terminal("--new-version adds a version; --as stores it under another path."),
     )
 
 

@@ -7,6 +7,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, VersionEntry
 from capsa.core.catalog.lineage import Lineage
@@ -131,7 +132,9 @@ def _check(
     if (current.kind, current.size, current.digest) == (newest.kind, newest.size, newest.digest):
         return current if not route.move and current.copies >= newest.copies else None
     if not route.new_version:
-        raise RefusedError(f"{key} is already stored with different content.", "--new-version adds a version to it.")
+        raise RefusedError(
+            f"{key} is already stored with different content.", at_terminal("--new-version adds a version to it.")
+        )
     return None
 
 

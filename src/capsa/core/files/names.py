@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice, product
 from typing import Final, TypeAlias
 
+from capsa.advice import at_terminal
 from capsa.core.files.filenames import has_spelling, is_spelling, read_shown, spell_exactly, spell_typed, unspell
 from capsa.errors import NotFoundError, UsageError
 
@@ -192,7 +193,7 @@ class NotStoredError(NotFoundError):
 def nothing_under(key: str) -> NotFoundError:
     """Return the error for a key or folder that has no files; the key may be the path of what a member publishes."""
     if key.startswith("@"):
-        return NotFoundError(f"Nothing is stored under {key}.", "'capsa ls @' lists what members publish.")
+        return NotFoundError(f"Nothing is stored under {key}.", at_terminal("`capsa ls @` lists what members publish."))
     return NotStoredError(
-        f"Nothing is stored under {key}." if key else "Nothing is stored.", "'capsa ls' lists all files."
+        f"Nothing is stored under {key}." if key else "Nothing is stored.", at_terminal("`capsa ls` lists all files.")
     )

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.core.files.names import SEPARATOR, Spellings, as_key, spellings, usual
 from capsa.errors import RefusedError, UsageError
 
@@ -59,7 +60,7 @@ class Selection(Struct, frozen=True):
     def check_named(text: str) -> None:
         """Raise `UsageError` for what a script's empty variable leaves of a name: only `.` asks for everything."""
         if text != _HERE and not as_key(text).strip(SEPARATOR):
-            raise UsageError("A path is empty.", "Write . after -r for everything.")
+            raise UsageError("A path is empty.", at_terminal("Write . after -r for everything."))
 
     @property
     def prefix(self) -> str:
@@ -82,10 +83,10 @@ class Selection(Struct, frozen=True):
 def check_part(part: str, key: str) -> None:
     """Raise `RefusedError` if a part of a key cannot be a file name, or is that of a file being fetched."""
     if part in ("", _HERE, _ABOVE) or "\0" in part:
-        raise RefusedError(f"{key} cannot be the path of a file.", "Fetch it alone, with get and -o.")
+        raise RefusedError(f"{key} cannot be the path of a file.", at_terminal("Fetch it alone, with get and -o."))
     if part.startswith(".") and part.endswith(PART_SUFFIX):
         raise RefusedError(
-            f"{key} has a name that capsa uses for unfinished files.", "Fetch it alone, with get and -o."
+            f"{key} has a name that capsa uses for unfinished files.", at_terminal("Fetch it alone, with get and -o.")
         )
 
 
@@ -112,5 +113,5 @@ def check_link(place: RestorePath, target: str, *, has_drives: bool = False) -> 
 def _leads_out(place: RestorePath, target: str) -> RefusedError:
     return RefusedError(
         f"{place} is a link to {target}, which may lead out of the restored folder.",
-        "If you trust it, restore it with 'get -r --all-links'.",
+        at_terminal("If you trust it, restore it with 'get -r --all-links'."),
     )

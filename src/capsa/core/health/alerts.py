@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Troubles
 from capsa.core.health.verdict import Verdict
 from capsa.core.text.times import rfc3339
@@ -26,7 +27,7 @@ _SENTENCES: Final = {
     Problem.DRILL: "A test restore has failed.",
     Problem.CHANGES: "Most files of a folder were changed or deleted.",
 }
-_ADVICE: Final = "Open capsa on that computer, or run 'capsa status' there."
+_ADVICE: Final = advise("Open capsa on that computer, or run `capsa status` there.")
 _PUBLISHED: Final = re.compile(rb'"event"\s*:\s*"message"')
 
 

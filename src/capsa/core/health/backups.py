@@ -6,6 +6,7 @@ import math
 
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.pause import PauseReason
@@ -18,7 +19,7 @@ def check_drills(history: DrillHistory) -> list[Finding]:
     if not history.problem:
         return []
     message = f"The recovery drill of {rfc3339(history.failed)[:10]} failed: {history.problem}."
-    return [Finding("drill", Level.ERROR, message, "Run 'capsa drill' to see what is missing.")]
+    return [Finding("drill", Level.ERROR, message, advise("Run `capsa drill` to see what is missing."))]
 
 
 def check_backup(
@@ -48,7 +49,10 @@ def check_backup(
         )
     if open_until <= max(now, next_run_by(rule, history)):
         level, when = (Level.ERROR, "are locked") if open_until <= now else (Level.WARNING, "will be locked by then")
-        remedy = "Run 'capsa unlock --for 30d', or see 'capsa help unlock' for permanent options."
+        remedy = advise(
+            "Run `capsa unlock --for 30d`, or see `capsa help unlock` for permanent options.",
+            web="Under Settings, let capsa unlock your keys.",
+        )
         return Finding("backup", level, f"{bound}: the keys {when}.", remedy)
     if not history.kept:
         return Finding("schedule", Level.NOTE, f"{rule.key} is not backed up yet.")

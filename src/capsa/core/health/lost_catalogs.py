@@ -8,14 +8,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from capsa.advice import advise
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.text.quantities import join
 
 LOST_CATALOG: Final = "lost catalog"
 """The name of the finding."""
-_REMEDY: Final = (
-    "If a disk or a bucket has the missing backups, add it with 'capsa target add', and run 'capsa repair'. "
-    "Otherwise accept the loss with 'capsa acknowledge --lost-catalogs'."
+_REMEDY: Final = advise(
+    "If a disk or a bucket has the missing backups, add it with `capsa target add`, and run `capsa repair`. "
+    "Otherwise accept the loss with `capsa acknowledge --lost-catalogs`.",
+    web="If a disk or a bucket has the missing backups, add it under Backups. Otherwise choose Accept the loss there.",
 )
 
 

@@ -11,12 +11,12 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.core.catalog.entries import Count, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.shell import quote
 
 _FEW: Final = 20
 """So many files are no cause for alarm, even if they are all."""
@@ -55,7 +55,10 @@ class ChangeWatch(Struct, frozen=True):
     def findings(self) -> list[Finding]:
         """Report a mass change that was neither meant nor undone."""
         message = f"{self.hit:,} of {self.files:,} files were removed or changed."
-        remedy = "If that was intended, run 'capsa acknowledge'. If not, run 'capsa bin restore --at WHEN'."
+        remedy = advise(
+            "If that was intended, run `capsa acknowledge`. If not, run `capsa bin restore --at WHEN`.",
+            web="If that was intended, acknowledge it under Backups.",
+        )
         return [Finding("changes", Level.ERROR, message, remedy)] if self.hit else []
 
 
@@ -74,9 +77,10 @@ class FolderChange(Struct, frozen=True, array_like=True):
     def finding(self) -> Finding:
         """Report it as a risk."""
         message = f"A backup of {self.key} found that {self.hit:,} of {self.files:,} files were removed or changed."
-        remedy = (
-            "If that was not intended, restore the folder from the pinned snapshot that 'capsa snapshots' lists. "
-            f"To end this alert, run: capsa acknowledge {quote(self.key)}"
+        remedy = advise(
+            "If that was not intended, restore the folder from the pinned snapshot that `capsa snapshots` lists. "
+            "To end this alert, run: `capsa acknowledge {key}`",
+            key=self.key,
         )
         return Finding("changes", Level.ERROR, message, remedy)
 

@@ -8,6 +8,7 @@ from typing import Final, assert_never
 
 from msgspec import Struct
 
+from capsa.advice import Advice, Hint, Remedy, advise, at_terminal, join_advice
 from capsa.core.catalog.gaps import advise_if_lost
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.control.status import PeerLine
@@ -22,9 +23,21 @@ from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
 _NAMED_MAX: Final = 3
 _PLURALS: Final = {"is": "are", "has": "have"}
 _LACKING: Final = (Grade.SHORT, Grade.ALONE)
-SECOND_COPY: Final = "Run 'capsa copies 2', so that a further computer keeps a copy."
-_INVITE: Final = "Invite a person who will keep copies for you."
-_SYNC: Final = "Run 'capsa target sync' while a target is plugged in."
+SECOND_COPY: Final = advise(
+    "Run `capsa copies 2`, so that a further computer keeps a copy.",
+    web="Choose two copies, so that a further computer keeps one.",
+)
+_NEW_PLACES: Final = (Remedy("target add", ("DISK",)), Remedy("invite"))
+_INVITE: Final = Advice(
+    "Invite a person who will keep copies for you.", "Add a disk, or invite a person to keep copies.", _NEW_PLACES
+)
+_OTHER_DISK: Final = Advice(
+    "Add a target on another disk, or invite a person.", "Add another disk, or invite a person.", _NEW_PLACES
+)
+_SYNC: Final = advise(
+    "Run `capsa target sync` while a target is plugged in.",
+    web="Plug in your disk, and update it.",
+)
 
 
 class Wording(Struct, frozen=True):
@@ -32,7 +45,7 @@ class Wording(Struct, frozen=True):
 
     sentence: str
     """One or a few sentences on where the files are."""
-    advice: str = ""
+    advice: Hint = ""
     """What the owner should do; empty if nothing."""
 
 
@@ -84,7 +97,7 @@ class _Describer:
                 return Wording(f"Only on this computer: {self._some('', *_LACKING, Grade.UNCOPIED).lower()}.", _INVITE)
             case Situation.ONLY_SAME_DISK:
                 sentence = f"Your files are on one disk only: {targets} would be lost with it."
-                return Wording(sentence, "Add a target on another disk, or invite a person.")
+                return Wording(sentence, _OTHER_DISK)
             case Situation.NO_FILLED_TARGET:
                 sentences = ("No target has all your files.", *self._tell_independent_places())
                 return Wording(" ".join(sentences), self._advise_sync())
@@ -96,7 +109,9 @@ class _Describer:
                 return Wording(f"{self._some('is', Grade.UNCOPIED)} on this computer only: {why}.", SECOND_COPY)
             case Situation.NO_COPIES_WANTED:
                 sentence = f"{self._some('is', Grade.UNCOPIED)} on one computer only: no copies were asked for."
-                return Wording(sentence, "Store files with --copies 1 or more.")
+                return Wording(
+                    sentence, advise("Store files with --copies 1 or more.", web="Choose more copies under Settings.")
+                )
             case Situation.PAUSED_BY_OWNER:
                 until = (facts.paused_until or now).astimezone(now.tzinfo)
                 return Wording(f"{lack}: sending them is paused until {until:%H:%M}.")
@@ -113,7 +128,7 @@ class _Describer:
             case Situation.TOO_FEW_MEMBERS:
                 more = facts.summary.wanted - facts.others
                 sentence = f"{lack} until {'another computer joins' if more == 1 else f'{more} more computers join'}."
-                return Wording(sentence, f"{_INVITE} If fewer copies are enough, run 'capsa copies {facts.others}'.")
+                return Wording(sentence, _INVITE + _advise_fewer_copies(facts.others))
             case Situation.COPYING:
                 end = f", done {tell_end(now, facts.status.repair_seconds)}" if facts.status.repair_seconds else ""
                 return Wording(f"{lack}; they are being made{end}.", self._advise_leaving_on())
@@ -191,7 +206,7 @@ class _Describer:
     def _tell_independent_places(self) -> list[str]:
         return _tell_places([place for place in self._judgment.places if place.is_independent], self._now, also=False)
 
-    def _advise_sync(self) -> str:
+    def _advise_sync(self) -> Hint:
         return "" if any(line.is_busy and not line.shares_disk for line in self._facts.targets) else _SYNC
 
     # --- members
@@ -205,7 +220,7 @@ class _Describer:
             places.append(f"on {'another computer' if own == 1 else 'other computers'} of yours")
         return " and ".join(places) or "on other computers"
 
-    def _advise_leaving_on(self) -> str:
+    def _advise_leaving_on(self) -> Hint:
         if others := self._facts.others:
             return f"Leave {'both' if others == 1 else 'the'} computers on."
         return "" if self._facts.targets else _INVITE
@@ -223,10 +238,22 @@ class _Describer:
         if self._judgment.safety is Safety.WORKING:
             return Wording(sentence)
         if not (own := [line for line in silent if line.owner == self._facts.owner][:_NAMED_MAX]):
-            return Wording(sentence, "Have the computers switched on, and run 'capsa revoke' for one that is lost.")
+            return Wording(
+                sentence,
+                advise(
+                    "Have the computers switched on, and run `capsa revoke NAME` for one that is lost.",
+                    web="Have the computers switched on, and remove one that is lost under Network.",
+                ),
+            )
         if_lost = [advise_if_lost(line.node, line.name or "your other computer") for line in own]
-        if_lost += ["Run 'capsa revoke' for any other that is lost."] * (len(own) < len(silent))
-        return Wording(sentence, f"Have the computers switched on. {' '.join(if_lost)}")
+        if len(own) < len(silent):
+            if_lost.append(
+                advise(
+                    "Run `capsa revoke NAME` for any other that is lost.",
+                    web="Remove any other that is lost under Network.",
+                )
+            )
+        return Wording(sentence, join_advice("Have the computers switched on.", *if_lost))
 
     def _tell_silence(self) -> str:
         """Say whose computers are off, and since or until when; nothing if there are none."""
@@ -256,23 +283,25 @@ class _Describer:
             groups.append(f"{'your' if friends else 'Your'} {_computers(len(own))} {join(own)}")
         return " and ".join(groups)
 
-    def _advise_on_space(self) -> str:
+    def _advise_on_space(self) -> Hint:
         """Say how to get space at full holders. Keep rules spare the last copied snapshot."""
         status, binned, now = self._facts.status, self._facts.binned, self._now
         days = status.shortest_bin or BIN_DAYS
-        advice = (
+        advice = advise(
             "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person. "
-            "To free space there, delete large files and back up, thin out snapshots with 'capsa forget --keep-last N' "
-            "(the last one that has copies always stays), or run 'capsa compact'. "
+            "To free space there, delete large files and back up, thin out snapshots with `capsa forget --keep-last N` "
+            "(the last one that has copies always stays), or run `capsa compact`. "
             "Files that were replaced since that snapshot need space beside their new versions until these have "
-            f"copies. The space returns after {count_of(days, 'day')}, or when they run 'capsa bin empty'; "
-            "'capsa repair' then sends the copies at once."
+            "copies. The space returns after {days}, or when they run 'capsa bin empty'; "
+            "`capsa repair` then sends the copies at once.",
+            web="Ask for more space, or invite another person.",
+            days=count_of(days, "day"),
         )
         if binned is None:
             return advice
         until = moment(binned.until).astimezone(now.tzinfo) + timedelta(days=days - (status.bin_days or days))
         when = tell_date(max(until, now), now)
-        return f"{advice} Up to {show_size(binned.size)} that you removed earlier will be free by {when}."
+        return advice + f"Up to {show_size(binned.size)} that you removed earlier will be free by {when}."
 
     # --- data that was not found
 
@@ -287,9 +316,12 @@ class _Describer:
     def _when(self) -> str:
         return f" at {self._name_last_count()}" if self._is_count_old else ""
 
-    def _advise_counting(self) -> str:
-        unlock = "'capsa unlock', then " if self._facts.locked else ""
-        return f"Run {unlock}'capsa doctor' to count the files."
+    def _advise_counting(self) -> Hint:
+        if self._facts.locked:
+            return advise(
+                "Run `capsa unlock`, then `capsa doctor` to count the files.", web="Open Files to have them counted."
+            )
+        return advise("Run `capsa doctor` to count the files.", web="They are being counted.")
 
     def _name_unchecked(self) -> str:
         """Name the files that were not found; if only snapshots are affected, name these."""
@@ -299,16 +331,25 @@ class _Describer:
     def _tell_missing(self) -> Wording:
         count, grade, facts = self._count, self._judgment.grade, self._facts
         sentence = f"{self._some('', grade)} could not be found on any computer{self._when()}."
-        advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa repair' to see which."
+        advice = (
+            "Switch on all computers that had copies." if facts.silent else advise("Run `capsa repair` to see which.")
+        )
         if count and count.damaged:
             damaged = f"{_name_damaged(count)} {'is' if len(count.damaged) == 1 else 'are'} damaged"
             sentence = f"{sentence} {damaged}." if count.of(grade) else f"{damaged}{self._when()}."
-            advice = (
-                "A backup repairs what is still on the disk. 'capsa verify' names the files that stay lost, "
-                "and 'capsa forget ID' removes a damaged snapshot."
+            advice = "A backup repairs what is still on the disk." + at_terminal(
+                "`capsa verify` names the files that stay lost, and `capsa forget ID` removes a damaged snapshot."
             )
         advice = advise_other_disk(facts.targets) or advice
-        return Wording(sentence, f"{advice} {self._advise_counting()}" if self._is_count_old else advice)
+        return Wording(sentence, join_advice(advice, self._advise_counting()) if self._is_count_old else advice)
+
+
+def _advise_fewer_copies(number: int) -> Advice:
+    return advise(
+        "If fewer copies are enough, run `capsa copies {number}`.",
+        web="If fewer copies are enough, lower their number.",
+        number=number,
+    )
 
 
 def _tell_places(places: Sequence[Place], now: datetime, *, also: bool) -> list[str]:

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import Hint, advise, at_terminal
 from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -107,20 +108,26 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
     ]
 
 
-def advise_check(unchecked: Sequence[TargetLine]) -> str:
+def advise_check(unchecked: Sequence[TargetLine]) -> Hint:
     """Say how to find out whether the `unchecked_targets` have the missing data, and to get it back."""
     absent = [line.name for line in unchecked if line.is_unplugged]
-    return f"Plug in {join(absent)}, and run 'capsa verify'." if absent else "Run 'capsa verify'."
+    return (
+        advise("Plug in {absent}, and run `capsa verify`.", absent=join(absent))
+        if absent
+        else advise("Run `capsa verify`.")
+    )
 
 
-def advise_other_disk(lines: Sequence[TargetLine]) -> str:
+def advise_other_disk(lines: Sequence[TargetLine]) -> Hint:
     """Return advice on lost data if a target never had everything; else nothing.
 
     After a recovery from such a target, the rest is usually on a disk that this computer does not know yet.
     """
     if not (names := [line.name for line in lines if not line.updated]):
         return ""
-    return f"A disk other than {join(names)} may have the missing data: run 'capsa recover --from DISK'."
+    return at_terminal(
+        "A disk other than {names} may have the missing data: run `capsa recover --from DISK`.", names=join(names)
+    )
 
 
 def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
@@ -189,20 +196,29 @@ def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list
 
 
 def _check_fault(line: TargetLine) -> Finding | None:
-    run = "Plug it in, and run" if line.is_unplugged else "Run"
+    start = _begin_advice(line)
+    ask_why = advise("Run `capsa target sync` for advice.", web="Update it for advice.")
     if line.failure:
-        message, remedy = line.failure, "Run 'capsa target sync' for advice."
+        message, remedy = line.failure, ask_why
     elif line.condition is Condition.EMPTIED:
         message = f"{line.name} was emptied: the backups of this computer are gone from it."
-        remedy = f"{run} 'capsa target sync' to fill it again."
+        remedy = advise("{run} `capsa target sync` to fill it again.", web="{update} it to fill it again.", **start)
     elif line.condition is Condition.DAMAGED:
         message = f"{line.name} has lost some of its data."
-        remedy = f"{run} 'capsa target sync'. Then back up, to store again what no other place has."
+        remedy = advise("{run} `capsa target sync`.", web="{update} it.", **start)
+        remedy += "Then back up, to store again what no other place has."
     elif line.condition is Condition.UNREADABLE:
-        message, remedy = f"{line.name} cannot be read now.", "Run 'capsa target sync' for advice."
+        message, remedy = f"{line.name} cannot be read now.", ask_why
     else:
         return None
     return Finding("target", Level.WARNING, message, remedy)
+
+
+def _begin_advice(line: TargetLine) -> dict[str, str]:
+    """Return the first words of the advice to update a target: `run` for a terminal, and `update` for the web UI."""
+    if line.is_unplugged:
+        return {"run": "Plug it in, and run", "update": "Plug it in, and update"}
+    return {"run": "Run", "update": "Update"}
 
 
 def check_overdue(line: TargetLine, now: datetime, days: int) -> Finding | None:
@@ -210,6 +226,10 @@ def check_overdue(line: TargetLine, now: datetime, days: int) -> Finding | None:
     if not is_overdue(line, now.timestamp(), days):
         return None
     since = tell_since(now, moment(line.updated or line.added))
-    run = "Plug it in, and run" if line.is_unplugged else "Run"
-    remedy = f"{run} 'capsa target sync'. If it is permanently gone, run 'capsa target remove'."
+    remedy = advise(
+        "{run} `capsa target sync`. If it is permanently gone, run `capsa target remove {name}`.",
+        web="{update} it. If it is permanently gone, remove it.",
+        name=line.name,
+        **_begin_advice(line),
+    )
     return Finding("target", Level.WARNING, f"{line.name} has not been updated since {since}.", remedy)

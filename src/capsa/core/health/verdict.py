@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.core.copies.grades import Grade
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -127,12 +128,12 @@ def _awaits_target(files: FileJudgment) -> bool:
 def _check_conflicts(count: int) -> tuple[Finding, ...]:
     """Return a finding if so many files have conflicting versions."""
     message = f"{count_of(count, 'file has', 'files have')} conflicting versions."
-    return (Finding("conflicts", Level.NOTE, message, "Run 'capsa ls' to see which."),) if count else ()
+    return (Finding("conflicts", Level.NOTE, message, advise("Run `capsa ls` to see which.")),) if count else ()
 
 
 def _check_words(can_recover: bool | None) -> tuple[Finding, ...]:
     """Return a finding unless the owner can recover after the loss of this computer."""
-    remedy = "Run 'capsa kit' to print them."
+    remedy = advise("Run `capsa kit` to print them.", web="Print them under First steps.")
     if can_recover is None:
         message = "Make sure that you have your 24 recovery words: capsa has no record that they were shown."
     else:

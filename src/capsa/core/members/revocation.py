@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.core.ids import NodeId, OwnerId, format_id
 from capsa.core.keys import DeviceKey, SigningKey
 from capsa.core.members.roster import Roster
@@ -57,9 +58,11 @@ def plan_revocation(
     """
     me, owner = OwnerId(key.public), owner_of(roster, subject)
     if owner is None:
-        raise NotFoundError(f"No member or device has the id {format_id(subject)[:_ID_SHOWN]}.", "See 'capsa members'.")
+        raise NotFoundError(
+            f"No member or device has the id {format_id(subject)[:_ID_SHOWN]}.", at_terminal("See `capsa members`.")
+        )
     if with_invitees and owner != subject:
-        raise UsageError("A device has no invitees.", "Leave out --with-invitees, or name an owner.")
+        raise UsageError("A device has no invitees.", at_terminal("Leave out --with-invitees, or name an owner."))
     check_revoker(roster, subject, me, device.node)
 
     works = set(roster.works_of(subject))
@@ -109,7 +112,9 @@ def check_revoker(roster: Roster, subject: bytes, me: OwnerId, here: NodeId) -> 
     if not roster.is_member(me):
         raise RefusedError("You are not a member of this network, so you cannot revoke anything in it.")
     if subject == here:
-        raise RefusedError("This is the computer that you are using.", "'capsa leave' removes it from the network.")
+        raise RefusedError(
+            "This is the computer that you are using.", at_terminal("`capsa leave` removes it from the network.")
+        )
     if subject == me:
         raise RefusedError("You cannot revoke yourself.", "Revoke single devices of yours, or ask the leader.")
     if owner == me or owner is None:

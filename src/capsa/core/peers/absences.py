@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from capsa.advice import advise
 from capsa.core.members.statements import AwayRecord, NodeRecord
 from capsa.core.messages import Count, Message
 from capsa.errors import UsageError
@@ -43,7 +44,7 @@ def check_absence(until: int, now: float) -> int:
     if until > now + ABSENCE_SECONDS_MAX:
         days = ABSENCE_SECONDS_MAX // 86400
         raise UsageError(
-            f"An absence can be announced for at most {days} days.", "To leave permanently, use 'capsa leave'."
+            f"An absence can be announced for at most {days} days.", advise("To leave permanently, use `capsa leave`.")
         )
     return until
 

@@ -29,6 +29,7 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from capsa.advice import at_terminal
 from capsa.core.files.names import overlap
 from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.runs import PINNED, RunRecord
@@ -131,7 +132,7 @@ def apply_rules(
     sorts a series without the clock. Each of `copies` is an estimate of the snapshots' copies, by their ids.
     """
     if not rules:
-        raise UsageError("No rule says which snapshots to keep.", "Give one, such as --keep-daily 30.")
+        raise UsageError("No rule says which snapshots to keep.", at_terminal("Give one, such as --keep-daily 30."))
     if (least := min(asdict(rules).values())) < 0:  # restic's -1 keeps all
         raise UsageError(f"A rule cannot keep {least} snapshots.", f"Give {KEEP_ALL} to keep all.")
     groups: defaultdict[tuple[bytes, str], list[int]] = defaultdict(list)

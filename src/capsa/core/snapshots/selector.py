@@ -8,6 +8,7 @@ from datetime import tzinfo
 from itertools import pairwise
 from typing import Final, Protocol, TypeVar
 
+from capsa.advice import Hint, advise, at_terminal
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment, parse_period, show_moment
 from capsa.core.text.times import rfc3339
 from capsa.errors import NotFoundError, UsageError
@@ -83,7 +84,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
     `UsageError` if the text may mean two days.
     """
     if not snapshots:
-        raise NotFoundError("There are no snapshots yet.", "'capsa backup' or 'capsa snapshot' makes one.")
+        raise NotFoundError("There are no snapshots yet.", at_terminal("`capsa backup` or `capsa snapshot` makes one."))
     name = " ".join(text.split())
     latest = means_latest(name)  # whatever snapshots are called
     names = text, name, _RENAMED.get(name)
@@ -130,14 +131,16 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
     if not found and (period := parse_period(text, now, zone)) is not None:
         if not period.precision_s:
             raise UsageError(
-                f"{text!r} is a day, not a snapshot.", "Write a name or time: 'capsa snapshots' lists them."
+                f"{text!r} is a day, not a snapshot.", advise("Write a name or time: `capsa snapshots` lists them.")
             )
         found = [one for one in snapshots if period.is_time_of(one.created)]
     if not found:
         raise NotFoundError(f"No snapshot is called {text!r}, or was made at that time.", _near(text, snapshots))
     if len(found) > 1:
         ids = ", ".join(f"{one.id[:ID_SHOWN]} ({rfc3339(one.created)})" for one in found[:_SHOWN])
-        raise UsageError(f"{text!r} means {len(found)} snapshots.", f"Add --prefix, or write the id: {ids}.")
+        raise UsageError(
+            f"{text!r} means {len(found)} snapshots.", at_terminal("Add --prefix, or write the id: {ids}.", ids=ids)
+        )
     return found[0]
 
 
@@ -161,13 +164,13 @@ def _age(snapshot: Dated) -> tuple[float, int]:
     return snapshot.created, snapshot.number
 
 
-def _near(name: str, snapshots: Sequence[Dated], days: str = "") -> str:
+def _near(name: str, snapshots: Sequence[Dated], days: str = "") -> Hint:
     alike = {one.name: _likeness(one.name, name) for one in snapshots if one.name}
     near = " or ".join(map(repr, sorted((one for one in alike if alike[one] > 0.5), key=alike.__getitem__)[-3:][::-1]))
     return (
         f"Did you mean {near}?"
         if near
-        else "'capsa snapshots' lists them." + (f" Write days like {days}." if days else "")
+        else at_terminal("`capsa snapshots` lists them.") + (f"Write days like {days}." if days else "")
     )
 
 

@@ -12,6 +12,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
+from capsa.advice import Advice, advise
 from capsa.core.backups import SETTLED_MAX, Mark, mark_of
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.control.targets import TARGETS_MAX, TargetLine
@@ -19,7 +20,6 @@ from capsa.core.encoding import decode, encode
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer, NodeId
 from capsa.errors import FormatError
-from capsa.shell import quote_all
 
 VERSION: Final = 1
 ID_SHOWN: Final = 8
@@ -124,16 +124,20 @@ def find_other_targets(
                 yield one, device, state
 
 
-def advise_on_target(target: RecordedTarget) -> str:
+def advise_on_target(target: RecordedTarget) -> Advice:
     """Say which command continues with a revoked computer's target, and which one forgets it."""
-    words = ["capsa", "target", "add", target.typed_location]
-    if target.is_bucket:
-        words += ["--endpoint", target.endpoint] * bool(target.endpoint)
-        words += ["--region", target.region] * bool(target.region)
-        words += ["--credentials", "FILE"]
     first = "run" if target.is_bucket else "plug it in and run"
     if target.is_of_unknown_kind:
         first = "upgrade capsa and run"
-    # The id, because a new disk of this computer may have the same name.
-    forget = f"capsa target remove {target.id[:ID_SHOWN]}"
-    return f"To continue with it, {first}: {quote_all(words)} (if it is permanently gone, run: {forget})."
+    return advise(
+        "To continue with it, {first} "
+        "`capsa target add {location} --endpoint={endpoint} --region={region} --credentials={credentials}`. "
+        "If it is permanently gone, run `capsa target remove {id}`.",
+        web="Add it again or forget it under Backups.",
+        first=first,
+        location=target.typed_location,
+        endpoint=target.endpoint or None,
+        region=target.region or None,
+        credentials="FILE" if target.is_bucket else None,
+        id=target.id[:ID_SHOWN],  # a new disk of this computer may have the same name
+    )

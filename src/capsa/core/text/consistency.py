@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from capsa.advice import Advice, at_terminal
 from capsa.core.text.quantities import count_of, join
-from capsa.shell import quote
 
 _NAMED_MAX: Final = 8
 
@@ -17,11 +17,12 @@ def describe_conflicts(first: str, count: int) -> str:
     return f"{files} conflicting versions, which your computers stored without knowing of each other's change."
 
 
-def advise_on_conflict(key: str) -> str:
+def advise_on_conflict(key: str) -> Advice:
     """Say how to end the conflict of a file."""
-    return (
-        f"'capsa history {quote(key)}' lists the versions. Store the right content with --new-version, "
-        f"or keep the current version with 'capsa acknowledge {quote(key)}'."
+    return at_terminal(
+        "`capsa history {key}` lists the versions. Store the right content with --new-version, or keep the "
+        "current version with `capsa acknowledge {key}`.",
+        key=key,
     )
 
 

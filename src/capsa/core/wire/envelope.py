@@ -66,11 +66,14 @@ def _decoder(kind: type[Message]) -> msgspec.msgpack.Decoder[Any]:
 class Codec:
     """Encodes messages, and decodes those of the given kinds, and failures."""
 
-    def __init__(self, messages: Sequence[type[Message]]) -> None:
+    def __init__(self, messages: Sequence[type[Message]], failure: type[Failure] = Failure) -> None:
+        self.failure = failure
+        """The kind of message that reports errors."""
         self._encoder = msgspec.msgpack.Encoder()
         kinds: tuple[type[Message], ...] = (Failure, *messages)
         self._kinds = {kind.code: kind for kind in kinds}
         assert len(self._kinds) == len(set(kinds)), "two messages share a code"
+        self._kinds[Failure.code] = failure
 
     def encode(self, kind: Type, request: int, body: Message, payload_size: int) -> bytearray:
         """Return envelope and body, for `payload_size` bytes to follow. `ProtocolError` if either is past its bound."""

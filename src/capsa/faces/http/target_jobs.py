@@ -10,7 +10,6 @@ from typing import Final, Literal, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.core.text.advice import plain_message
 from capsa.errors import BusyError, CapsaError
 
 _log = logging.getLogger(__name__)
@@ -64,7 +63,7 @@ class TargetJobs:
         try:
             note(outcome=await work(lambda size: note(copied=self.jobs[target].copied + size)), state="done")
         except CapsaError as error:
-            note(state="failed", outcome=plain_message(f"{error.message} {error.hint}"))
+            note(state="failed", outcome=(error.message + error.advice).web)
         except Exception:  # noqa: BLE001 - the web UI and the other targets go on
             _log.exception("the work on a target failed")
             note(state="failed", outcome="Something went wrong in the node. Its log says what.")

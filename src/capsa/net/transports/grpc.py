@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, Final, TypeAlias
 from urllib.parse import quote, unquote
 
+from capsa.advice import at_terminal
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
 from capsa.installation import how_to_add
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
@@ -101,7 +102,7 @@ class GrpcTransport:
             port = add(url.authority)
         except RuntimeError as error:
             await (await listen_at(url, accept)).close()  # which tells the reason
-            raise RefusedError(f"Cannot listen on {url}.", "Choose another with --listen.") from error
+            raise RefusedError(f"Cannot listen on {url}.", at_terminal("Choose another with --listen.")) from error
         await server.start()
         return _GrpcListener(server, str(url._replace(port=port)), calls)
 

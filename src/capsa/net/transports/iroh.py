@@ -17,6 +17,7 @@ from contextlib import ExitStack, suppress
 from typing import Any, Final, NamedTuple
 from weakref import WeakValueDictionary
 
+from capsa.advice import advise, at_terminal
 from capsa.core.keys import Ed25519Key
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
 from capsa.installation import how_to_add
@@ -66,7 +67,9 @@ class IrohTransport:
         try:
             port, places = find_places(url.port, await resolve(url))
         except (OSError, ValueError, OverflowError) as error:
-            raise RefusedError(f"Cannot listen on {url}: {why_not(error)}.", "Choose another with --listen.") from error
+            raise RefusedError(
+                f"Cannot listen on {url}: {why_not(error)}.", at_terminal("Choose another with --listen.")
+            ) from error
         path = f"/{Ed25519Key(self._secret).public.hex()}"
         if url.path not in {"", path}:
             raise UsageError(f"{address} has the key of another node.", "Leave it out: the node adds its own.")
@@ -74,14 +77,16 @@ class IrohTransport:
             endpoint = await bind(places, self._secret, relay)
         except iroh.IrohError as error:
             raise RefusedError(
-                f"Cannot listen on {url}: {error.message()}.", "Choose another with --listen."
+                f"Cannot listen on {url}: {error.message()}.", at_terminal("Choose another with --listen.")
             ) from error
         return _IrohListener(endpoint, str(Address(url._replace(port=port, path=path), relay)), accept)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
         url, relay = parse_address(address)
         if not url.path:
-            raise UsageError(f"{address} has no key.", "Copy the whole address: capsa status --json shows it there.")
+            raise UsageError(
+                f"{address} has no key.", advise("Copy the whole address: `capsa status --json` shows it there.")
+            )
         load(address)
         # Through the relay first: in this network, another node may have the same private address.
         for through in dict.fromkeys((relay, "")):

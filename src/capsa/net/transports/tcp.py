@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, cast
 from urllib.parse import urlsplit
 
+from capsa.advice import at_terminal
 from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.net.accept_limiter import AcceptLimiter
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
@@ -142,7 +143,9 @@ async def listen_at(
     try:
         server = await serve_tcp(factory, url.host, url.port, backlog=_BACKLOG)
     except (OSError, ValueError, OverflowError) as error:
-        raise RefusedError(f"Cannot listen on {url}: {why_not(error)}.", "Choose another with --listen.") from error
+        raise RefusedError(
+            f"Cannot listen on {url}: {why_not(error)}.", at_terminal("Choose another with --listen.")
+        ) from error
     return StreamListener(describe(server.sockets[0].getsockname()) + url.path, lambda: stop_serving(server))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capsa.advice import advise
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
 from capsa.core.messages import Sync
 from capsa.errors import RefusedError
@@ -34,7 +35,7 @@ class DepartureHandlers(Component):
         if self.left:
             raise RefusedError(
                 "This computer has left the network.",
-                "Use another computer of yours, or create a new data directory with 'capsa recover'.",
+                advise("Use another computer of yours, or create a new data directory with `capsa recover`."),
             )
 
     async def _answer(self, session: Session, message: Leave, payload: memoryview) -> Answer:
@@ -42,7 +43,9 @@ class DepartureHandlers(Component):
         match message.step:
             case LeaveStep.BEGIN if not self.left:
                 if not self._config.serving:
-                    raise RefusedError("The node is not running, so no data can be moved.", "Start it: 'capsa up'.")
+                    raise RefusedError(
+                        "The node is not running, so no data can be moved.", advise("Start it: `capsa up`.")
+                    )
                 await self._rebalancer.depart()
                 await self._peers.listeners.tell()
                 self._replicator.wake()

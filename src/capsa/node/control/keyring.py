@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 
+from capsa.advice import advise
 from capsa.core.control import commands as c
 from capsa.core.ids import OwnerId
 from capsa.core.keystore.key_file import OpenKeystore
@@ -75,7 +76,7 @@ class KeyringHandlers(Component):
     async def _keep_keys(self, session: Session, message: c.KeepKeys, payload: memoryview) -> Answer:
         if not self._config.serving:
             raise RefusedError(
-                "The node is not running, so it cannot keep the keys unlocked.", "Start one with 'capsa up'."
+                "The node is not running, so it cannot keep the keys unlocked.", advise("Start one with `capsa up`.")
             )
         self._keyring.keep(message.entropy, message.seconds)
         return c.KeysKept(message.seconds), ()

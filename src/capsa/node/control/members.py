@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from capsa.advice import advise
 from capsa.core.control.adjustments import ContactsDialled, DialContacts
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
 from capsa.core.gossip.sync import BLOBS_SIZE_MAX
@@ -76,7 +77,9 @@ class MemberHandlers(Component):
         absence, told = self._listeners.absence, 0
         if message.until is not None:
             if not self._config.serving:
-                raise RefusedError("The node is not running, so it cannot announce this.", "Start it with 'capsa up'.")
+                raise RefusedError(
+                    "The node is not running, so it cannot announce this.", advise("Start it with `capsa up`.")
+                )
             absence.set(message.until)
             if news := await self._listeners.tell():
                 told = await self._gossiper.spread(news)

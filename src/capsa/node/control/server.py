@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from capsa.advice import advise
 from capsa.core.catalog.chains import ChangeChain
 from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
@@ -186,7 +187,7 @@ class CommandHandlers(Component):
 
     async def _end(self, session: Session, message: c.End, payload: memoryview) -> Answer:
         if not self._config.serving:
-            raise RefusedError("The node is not running.", "Start one with 'capsa up'.")
+            raise RefusedError("The node is not running.", advise("Start one with `capsa up`."))
         self._shutdown.ask(again=message.again)
         return c.Done(), ()
 
@@ -197,7 +198,7 @@ class CommandHandlers(Component):
             except NotFoundError as error:
                 raise (self._targets.explain_missing(error) if self._targets else error) from None
             except (DiskError, UnreachableError) as error:
-                error.hint = OFFLINE_HINT if self._peers.pool.suspension else error.hint
+                error.advice = OFFLINE_HINT if self._peers.pool.suspension else error.advice
                 raise
 
     async def _fetch_elsewhere(self, session: Session, message: FetchElsewhere, payload: memoryview) -> Answer:

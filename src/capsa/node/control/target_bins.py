@@ -37,4 +37,6 @@ class TargetBinHandlers:
         only_there = tuple(index for index, claim in enumerate(claims) if claim in found.only_there)
         last = b"" if is_last else claims[-1]
         hindrance = found.hindrance or Hindrance("")
-        return TargetBin(hindrance.reason, found.size, found.retained, claims, only_there, last, hindrance.advice), ()
+        return TargetBin(
+            hindrance.reason, found.size, found.retained, claims, only_there, last, str(hindrance.advice)
+        ), ()

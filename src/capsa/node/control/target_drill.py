@@ -44,7 +44,7 @@ class TargetDrillHandlers(Component):
             for _, state in (await list_states(site.requests, message.key)).newest:
                 came += [Head.parse(signed, self._config.network) for signed in state.heads]
         except CapsaError as error:
-            raise UnreachableError(error.message, error.hint) from None
+            raise UnreachableError(error.message, error.advice) from None
         with suppress(CapsaError):  # the drill has its own reader, so the record would miss a damaged state
             await self._keeper.check_states(self._keeper.site(message.target))
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
@@ -54,7 +54,7 @@ class TargetDrillHandlers(Component):
         try:
             data = await self._site(message.target).read(BlockId(message.id), None)
         except CapsaError as error:
-            raise UnreachableError(error.message, error.hint) from None
+            raise UnreachableError(error.message, error.advice) from None
         if data is None:
             raise NotFoundError("The target lacks a block that is needed.")
         return Got(), (data,)

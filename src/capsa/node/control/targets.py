@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.core.claims import ReleaseNote
 from capsa.core.control import targets as t
 from capsa.core.control.commands import Done
@@ -232,8 +233,11 @@ class TargetHandlers(Component):
         if is_at_both_places or message.name.casefold() not in ("", known.name.casefold()):
             raise RefusedError(
                 f"This is {known.name} or a copy of it, and capsa cannot update a copy as a second target.",
-                "For a second target, add an empty folder. To use this place instead of the old one, disconnect the "
-                "old one or remove it with 'capsa target remove', and add this one without --name.",
+                "For a second target, add an empty folder."
+                + at_terminal(
+                    "To use this place instead of the old one, disconnect the old one or remove it with "
+                    "`capsa target remove`, and add this one without --name."
+                ),
             )
 
     async def _create(self, message: t.AddTarget) -> Descriptor:
@@ -255,9 +259,14 @@ class TargetHandlers(Component):
             raise RefusedError(
                 "This is somebody else's target, or one that you made with other keys or in another network, so "
                 "nothing was written to it.",
-                "To back up to that disk, make a new folder on it, and use that folder. Do so, too, if you have made "
-                "new keys since you used this target. To read its files instead, run 'capsa --home DIR recover --from' "
-                "with a new DIR and the recovery words that the target was made with.",
+                advise(
+                    "To back up to that disk, make a new folder on it, and use that folder. Do so, too, if you have "
+                    "made new keys since you used this target. To read its files instead, run "
+                    "`capsa --home DIR recover --from` with a new DIR and the recovery words that the target was "
+                    "made with.",
+                    web="To back up to that disk, make a new folder on it, and use that folder. Do so, too, if you "
+                    "have made new keys since you used this target.",
+                ),
             )
 
     def _free_name(self, wanted: str) -> str:

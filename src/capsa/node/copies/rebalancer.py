@@ -18,6 +18,7 @@ from typing import Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, OwnerSize
 from capsa.core.copies.holder_status import HolderStatus
@@ -128,7 +129,7 @@ class Rebalancer(Component):
     async def _evict(self, session: Session, message: Evict, payload: memoryview) -> Answer:
         owners = {OwnerId(owner) for owner in message.owners}
         if self._config.owner in owners:
-            raise RefusedError("Your own files cannot be evicted.", "'capsa rm' removes files.")
+            raise RefusedError("Your own files cannot be evicted.", at_terminal("`capsa rm` removes files."))
         if owners:
             changed = self.evicted - owners if message.undo else self.evicted | owners
             if len(changed) > LIST_MAX:

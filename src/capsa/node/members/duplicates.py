@@ -10,6 +10,7 @@ import asyncio
 import logging
 from typing import Final
 
+from capsa.advice import advise
 from capsa.core.ids import NodeId
 from capsa.core.members.duplicates import prove_presence, verify_presence
 from capsa.core.messages import Duplicate, Present
@@ -44,8 +45,10 @@ class Duplicates:
         if self.found:
             raise RefusedError(
                 "Another process uses a copy of this data directory, so neither stores anything new.",
-                "Stop one of the two and delete its copy of the data directory, then restart the other. For a second "
-                "device, create a separate data directory with 'capsa recover'.",
+                advise(
+                    "Stop one of the two and delete its copy of the data directory, then restart the other. For a "
+                    "second device, create a separate data directory with `capsa recover`."
+                ),
             )
 
     # --- this node, asked by a peer

@@ -12,6 +12,7 @@ from types import MappingProxyType
 import apsw
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.core.catalog.heads import Chain
 from capsa.core.claims import ReleaseNote
 from capsa.core.ids import NodeId, OwnerId
@@ -88,7 +89,9 @@ class State:
         """
         lost = HomeError(
             "This data directory is damaged: state.db is missing, which records what this data directory signed.",
-            "Restore it from a backup of this data directory, or create a new data directory with 'capsa recover'.",
+            advise(
+                "Restore it from a backup of this data directory, or create a new data directory with `capsa recover`."
+            ),
         )
         is_used = bool(disk.names("store"))
         if is_used and STATE_NAME not in disk.names(""):

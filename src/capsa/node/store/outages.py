@@ -10,11 +10,12 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
+from capsa.advice import advise
 from capsa.errors import CapsaError
 from capsa.net.pool import Pool
 
 OFFLINE_AFTER_SECONDS: Final = 300.0
-OFFLINE_HINT: Final = "This node went offline, so other computers seem off. To fetch from them: 'capsa stop'."
+OFFLINE_HINT: Final = advise("This node went offline, so other computers seem off. To fetch from them: `capsa stop`.")
 _LOOK_SECONDS: Final = 10.0
 
 _log = logging.getLogger(__name__)

@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import Hint, advise
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
@@ -48,7 +49,7 @@ class Hindrance(Struct, frozen=True):
 
     reason: str
     """As `TargetBin.hindrance`."""
-    advice: str = ""
+    advice: Hint = ""
     """As `TargetBin.advice`."""
 
 
@@ -127,15 +128,21 @@ class TargetCollector(Component):
         if states.has_unreadable_newer:
             return Hindrance(
                 "the target's newest state cannot be read",
-                f"Give the target more space, or check its disk. If {FOLDER}/{site.id}/{states.rejected_newer[0]} "
-                "stays unreadable, delete that file, and run 'capsa target sync'.",
+                advise(
+                    "Give the target more space, or check its disk. If {file} stays unreadable, delete that file, and "
+                    "run `capsa target sync`.",
+                    file=f"{FOLDER}/{site.id}/{states.rejected_newer[0]}",
+                ),
             )
         spent = self._registry.get(site.id).spent
         if (await _find_listed(states)).difference(await store.parts(self._config.owner), spent):
             return Hindrance(
                 "the target has lost a record of the data that its last backup needs",
-                "Give the target more space, and run 'capsa target sync'. If that is not possible, run "
-                f"'capsa target remove', delete the folder {FOLDER} from the target, and add the target again.",
+                advise(
+                    "Give the target more space, and run `capsa target sync`. If that is not possible, run "
+                    "`capsa target remove NAME`, delete the folder {folder} from the target, and add the target again.",
+                    folder=FOLDER,
+                ),
             )
         return None
 

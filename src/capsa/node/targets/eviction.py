@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence, Set
 from contextlib import suppress
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import HolderStatus
@@ -212,7 +213,7 @@ class LocalCopyEviction(Component):
         if lost:
             raise IntegrityError(
                 f"The target has lost {count_of(lost, 'block')} that no other place has.",
-                "'capsa verify' names the files.",
+                at_terminal("`capsa verify` names the files."),
             )
 
     async def give_up(self, target: str) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Coroutine, Mapping, Set
 from contextlib import suppress
 from typing import Any, Final
 
+from capsa.advice import advise
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -50,9 +51,12 @@ LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
-_FULL_HINT: Final = (
-    "Give it more space, or forget snapshots and run 'capsa target sync'. Add --drop-removed to also give up its copies"
-    " of the files that you have removed, or renamed and changed. The space is freed after its bin's period."
+_FULL_HINT: Final = advise(
+    "Give it more space, or forget snapshots and run `capsa target sync`. Add --drop-removed to also give up its "
+    "copies of the files that you have removed, or renamed and changed. The space is freed after its bin's "
+    "period.",
+    web="Give it more space, or forget snapshots and run 'capsa target sync'. The space is freed after its bin's "
+    "period.",
 )
 
 _log = logging.getLogger(__name__)
@@ -408,7 +412,7 @@ class TargetKeeper(Component, TaskOwner):
             record = self.registry.get(site.id)
             if record.listing is None and record.updated and await self._eviction.has_claims_on_no_node():
                 message = f"{record.name} may have data that is on no computer. {_naming(error, record.name).message}"
-                raise DiskError(message, error.hint) from None
+                raise DiskError(message, error.advice) from None
 
     async def _remove(self, site: Site, progress: Progress, *, fetch_back: bool) -> None:
         if fetch_back:
@@ -522,7 +526,7 @@ class TargetKeeper(Component, TaskOwner):
                 unread += [_naming(error, record.name)] * (record.id in having)
         if unread:
             names = join([record.name for record in records if record.id in having])
-            raise DiskError(f"A block that is needed is only on {names}. {unread[0].message}", unread[0].hint)
+            raise DiskError(f"A block that is needed is only on {names}. {unread[0].message}", unread[0].advice)
         raise NotFoundError("No target has a block that is needed.")
 
 
@@ -531,5 +535,5 @@ def _naming(error: CapsaError, name: str) -> CapsaError:
     message = error.message
     for subject in ("The target", "The bucket"):
         message = message.replace(subject, name, 1) if message.startswith(subject) else message
-    hint = _FULL_HINT if isinstance(error, NoSpaceError) else error.hint
+    hint = _FULL_HINT if isinstance(error, NoSpaceError) else error.advice
     return type(error)(message, hint) if message != error.message else error

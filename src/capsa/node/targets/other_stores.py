@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import closing, suppress
 from functools import partial
 
+from capsa.advice import at_terminal
 from capsa.core.bucket.network_state import NetworkState
 from capsa.core.catalog.heads import Head
 from capsa.core.control.targets import TargetAddress
@@ -47,7 +48,7 @@ class OtherStoreRecovery(Component):
         except NoSpaceError:
             raise NoSpaceError(
                 "This computer's disk has no space for your files from that store.",
-                "Free some space, or choose another disk with --home, and repeat the command.",
+                at_terminal("Free some space, or choose another disk with --home, and repeat the command."),
             ) from None
 
     async def _recover(self, address: TargetAddress, borrowed: Borrowed, progress: Progress) -> None:

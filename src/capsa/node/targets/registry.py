@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import at_terminal
 from capsa.core.control.targets import Condition, DeviceMark, TargetAddress
 from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.encoding import encode
@@ -125,7 +126,7 @@ class TargetRegistry(Component):
 
     def get(self, target: str) -> TargetRecord:
         if target not in self.records:
-            raise NotFoundError("This computer has no such target.", "'capsa target list' shows them.")
+            raise NotFoundError("This computer has no such target.", at_terminal("`capsa target list` shows them."))
         return self.records[target]
 
     async def add(self, record: TargetRecord, key: bytes) -> None:

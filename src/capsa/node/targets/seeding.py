@@ -6,6 +6,7 @@ the owner's limit applies. When the owner's node later asks for a receipt, it se
 
 from __future__ import annotations
 
+from capsa.advice import at_terminal
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -85,7 +86,8 @@ class Seeder(Component):
             raise RefusedError("This target belongs to nobody in your network.", "Join its owner's network first.")
         if not self._config.serving or not self._storage.capacity:
             raise RefusedError(
-                "This computer stores nothing for others now.", "Start its node: 'capsa up --capacity SIZE'."
+                "This computer stores nothing for others now.",
+                at_terminal("Start its node: `capsa up --capacity SIZE`."),
             )
         self._rebalancer.check_welcome(owner)
         return owner

@@ -11,6 +11,7 @@ from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
+from capsa.advice import Hint, advise
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE, short_id
 from capsa.core.claims import ReleaseNote
@@ -36,14 +37,13 @@ _LOOK_AGAIN_SECONDS: Final = 2.0
 _TRY_AGAIN_SECONDS: Final = 60.0
 """The same for one that failed: a share that hangs takes long to show it."""
 _log = logging.getLogger(__name__)
+_REFILL: Final = advise("Run `capsa target sync` to fill it again.", web="Update it to fill it again.")
 
 
 class EmptiedError(BucketRefusedError):
     """The bucket of a target answers, and has no descriptor. Unlike a disk, a bucket cannot just be unplugged."""
 
-    def __init__(
-        self, message: str = "The target was emptied.", hint: str = "Run 'capsa target sync' to fill it again."
-    ) -> None:
+    def __init__(self, message: str = "The target was emptied.", hint: Hint = _REFILL) -> None:
         super().__init__(message, hint)
 
 
@@ -387,5 +387,5 @@ class Site(Component):
 def _replaced() -> BucketRefusedError:
     return BucketRefusedError(
         "The target was emptied, and another target was created in its place.",
-        "Remove it with 'capsa target remove'. To use the new one, run 'capsa target add'.",
+        advise("Remove it with `capsa target remove`. To use the new one, run `capsa target add`."),
     )

@@ -15,6 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.catalog.heads import Head
@@ -192,7 +193,7 @@ class TargetUpdater(Component):
         if not self._members.roster.is_member(self._config.owner):  # a recovery accepts only the catalogs of members
             raise RefusedError(
                 "The target cannot give your files back while you are not a member of the network.",
-                "If you have just joined, keep 'capsa up' running until a member accepts this computer.",
+                advise("If you have just joined, keep `capsa up` running until a member accepts this computer."),
             )
         await self._inheritance_search.wait(_INHERITANCE_SECONDS)
         if self._inheritance_search.under_way:
@@ -411,7 +412,10 @@ class TargetUpdater(Component):
         if own and (root := own[-1].root_id) and await store.missing([root]):
             raise IntegrityError(
                 "The target keeps its last state, because this computer has lost its newest catalog.",
-                "Run 'capsa doctor'. To recover from the target, use 'capsa --home DIR recover --from'.",
+                advise(
+                    "Run `capsa doctor`. To recover from the target, use `capsa --home DIR recover --from`.",
+                    web="Run 'capsa doctor'.",
+                ),
             )
 
     async def _copy_all(self, site: Site, store: TargetStore, copy: _Copy, progress: Progress) -> list[Head]:
@@ -615,5 +619,5 @@ def _note_unknown_parts(heads: Sequence[Head], copy: _Copy, progress: Progress) 
 def _inheritance_pending() -> BusyError:
     return BusyError(
         "The target must wait until the members have listed the files of your revoked computers.",
-        "Keep 'capsa up' running, or run 'capsa target sync' later.",
+        advise("Keep `capsa up` running, or run `capsa target sync` later."),
     )

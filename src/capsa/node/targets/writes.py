@@ -16,6 +16,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
+from capsa.advice import Hint, advise
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import is_page_claim
@@ -39,13 +40,15 @@ from capsa.stores.targets.directory import AbsentError
 
 _PATIENCE_SECONDS: Final = 300.0
 """For how long a write waits for all targets together. Its command must get an answer before its own deadline."""
-_ADD_HINT: Final = "Add a target on another disk with 'capsa target add', or invite a member with 'capsa invite'."
+_ADD_HINT: Final = advise(
+    "Add a target on another disk with `capsa target add`, or invite a member with `capsa invite`."
+)
 
 
 class NoTargetError(UnreachableError):
     """No independent target has taken a write."""
 
-    def __init__(self, message: str, hint: str = "", *, is_full: bool = False) -> None:
+    def __init__(self, message: str, hint: Hint = "", *, is_full: bool = False) -> None:
         super().__init__(message, hint)
         self.is_full = is_full
         """Whether each target that is there has refused the write for lack of space."""
@@ -132,7 +135,12 @@ class TargetWrites(Component):
                 await attempt(site)
         except TimeoutError:
             site.rests_until = -math.inf  # so that the node goes on with the update by itself
-            raise BusyError("Its update is taking too long.", "Run 'capsa target sync', and try again.") from None
+            raise BusyError(
+                "Its update is taking too long.",
+                advise(
+                    "Run `capsa target sync`, and try again.", web="Choose Update now under Backups, and try again."
+                ),
+            ) from None
 
     # --- one target
 
@@ -207,7 +215,12 @@ class TargetWrites(Component):
 
 
 def _incomplete() -> IntegrityError:
-    return IntegrityError("Its update is incomplete.", "Run 'capsa target sync' to see what it lacks.")
+    return IntegrityError(
+        "Its update is incomplete.",
+        advise(
+            "Run `capsa target sync` to see what it lacks.", web="Choose Update now under Backups to see what it lacks."
+        ),
+    )
 
 
 def _explain(failures: dict[str, CapsaError]) -> NoTargetError:
@@ -218,4 +231,4 @@ def _explain(failures: dict[str, CapsaError]) -> NoTargetError:
         return NoTargetError(f"{join(list(failures))} {verb} not connected.", UNPLUGGED_HINT)
     name, error = next(iter(present.items()))
     message = error.message if error.message.startswith(f"{name} ") else f"{name}: {error.message}"
-    return NoTargetError(message, error.hint, is_full=all(isinstance(one, NoSpaceError) for one in present.values()))
+    return NoTargetError(message, error.advice, is_full=all(isinstance(one, NoSpaceError) for one in present.values()))

@@ -18,6 +18,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
+from capsa.advice import at_terminal
 from capsa.errors import CapsaError, RefusedError, reason_of
 from capsa.platform.services.unit_files import (
     LINGERING,
@@ -34,15 +35,15 @@ if sys.platform == "win32":
 else:
     import pwd
 
-_PRINT: Final = "'capsa service install --print' shows the file for those who install it themselves."
+_PRINT: Final = at_terminal("`capsa service install --print` shows the file for those who install it themselves.")
 _LOG_LINES: Final = 5000
 _COMMAND_SECONDS: Final = 120.0
 """systemd waits up to 90 seconds for a service to end."""
 _POLL_SECONDS: Final = 0.1
 _AGENT_REMARK: Final = (
     "It runs only while you are logged in. Since macOS 15, it reaches the router and the computers of your local "
-    "network only if you allow that under System Settings > Privacy & Security > Local Network. '--system' avoids "
-    "both limits."
+    "network only if you allow that under System Settings > Privacy & Security > Local Network. '--system' "
+    "avoids both limits."
 )
 
 
@@ -103,10 +104,11 @@ def check_may_change(*, system: bool) -> None:
     if not system:
         return
     if sys.platform == "win32":
-        raise RefusedError("On Windows, capsa runs only while you are logged in.", "Leave out --system.")
+        raise RefusedError("On Windows, capsa runs only while you are logged in.", at_terminal("Leave out --system."))
     elif os.geteuid() != 0:
         raise RefusedError(
-            "Only root can change services of the system.", "Use sudo, and name the data directory with --home."
+            "Only root can change services of the system.",
+            at_terminal("Use sudo, and name the data directory with --home."),
         )
 
 

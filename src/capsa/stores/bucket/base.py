@@ -48,7 +48,7 @@ def silence() -> BucketError:
 
 def fresh(error: CapsaError) -> CapsaError:
     """Return a copy of an error without its traceback, which keeps blocks in memory and grows with each `raise`."""
-    return type(error)(error.message, error.hint)
+    return type(error)(error.message, error.advice)
 
 
 @dataclass(frozen=True, slots=True, repr=False)

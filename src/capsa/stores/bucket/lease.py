@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Set
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
+from capsa.advice import advise, at_terminal
 from capsa.core.bucket.objects import OBJECTS, parse_name
 from capsa.core.bucket.writers import WRITERS, Writer, must_yield, parse_writer, ruling
 from capsa.core.ids import ID_SIZE, format_id
@@ -254,8 +255,11 @@ class Lease:
         if await self._context.run(Lane.READ, self._context.table.highest):
             raise BucketRefusedError(
                 "The bucket has none of this node's objects.",
-                "Check --store and the service. If they are permanently gone, stop the node and delete store/ in the "
-                "data directory.",
+                advise(
+                    "Check --store and the service. If they are permanently gone, stop the node and delete store/ in "
+                    "the data directory.",
+                    web="If they are permanently gone, stop the node and delete store/ in the data directory.",
+                ),
             )
         self.found_empty = True
         await self._check_unused()
@@ -265,5 +269,6 @@ def _taken(node: str) -> RefusedError:
     shown = format_id(bytes.fromhex(node).ljust(ID_SIZE))[:12]
     return RefusedError(
         f"The bucket's prefix belongs to node {shown}.",
-        f"Give each node its own prefix. If that one was yours and is lost: 'capsa recover --replaces {shown}'.",
+        "Give each node its own prefix."
+        + at_terminal("If that one was yours and is lost: `capsa recover --replaces={shown}`.", shown=shown),
     )

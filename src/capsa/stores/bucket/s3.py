@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlsplit
 
+from capsa.advice import advise, at_terminal
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.installation import how_to_add
 from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, Credentials, ObjectInfo
@@ -149,10 +150,10 @@ class S3Bucket:
                     self._region = _find(_REGION, str(error)) or self._region
                     self._sends_checksum |= bool(_WANTS_CHECKSUM.search(_find(_MESSAGE, str(error))))
                     if self._connect() is not client:
-                        ours = BucketError(ours.message, ours.hint)
+                        ours = BucketError(ours.message, ours.advice)
                 raise ours from None
         except UsageError as error:
-            raise BucketRefusedError(error.message, error.hint) from None
+            raise BucketRefusedError(error.message, error.advice) from None
 
     def _connect(self) -> S3Store:
         """Return the client for the present credentials, region and choice of checksum."""
@@ -210,11 +211,14 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
     status, code, message = (_find(pattern, text) for pattern in (_STATUS, _CODE, _MESSAGE))
     said = f"{status} {code}".strip()
     if code == "AuthorizationHeaderMalformed" or "BareRedirect" in text:
-        return BucketRefusedError("The bucket is in another region.", "Name it with --store-region.")
+        return BucketRefusedError("The bucket is in another region.", at_terminal("Name it with --store-region."))
     if code in ("InvalidRegionName", "InvalidRegion"):
         return BucketRefusedError(
             "The bucket's service does not know this region.",
-            "Name its region with --store-region, which overrides AWS_REGION. Cloudflare R2 needs 'auto'.",
+            advise(
+                "Name its region with --store-region, which overrides AWS_REGION. Cloudflare R2 needs 'auto'.",
+                web="Cloudflare R2 needs 'auto'.",
+            ),
         )
     if not status and "CaUsedAsEndEntity" in text:
         return BucketError(
@@ -231,7 +235,7 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
         return BucketError(f"The bucket cannot be reached: {cause}.", WAIT_HINT)
     if writing and status != "429" and (status == "507" or _FULL.search(f"{code} {message}")):
         return NoSpaceError(
-            "The bucket has reached its quota.", "Raise the quota, or run 'capsa bin empty' on its node."
+            "The bucket has reached its quota.", advise("Raise the quota, or run `capsa bin empty` on its node.")
         )
     if status >= "500" or status in ("408", "409", "429") or code == "RequestTimeout":
         return BucketError(f"The bucket's service is busy or down ({said}).", WAIT_HINT)
@@ -255,7 +259,9 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
             f"The bucket refuses the credentials{' for writing' if writing else ''} ({said}).",
             "They may be wrong or expired, and must allow to list, read, write and delete.",
         )
-    return BucketRefusedError(f"The bucket refuses a request ({said}).", "Check --store and --store-endpoint.")
+    return BucketRefusedError(
+        f"The bucket refuses a request ({said}).", at_terminal("Check --store and --store-endpoint.")
+    )
 
 
 def _find(pattern: re.Pattern[str], text: str) -> str:

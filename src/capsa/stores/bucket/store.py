@@ -16,6 +16,7 @@ from functools import partial
 from itertools import groupby
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.core.bucket.budget import Budget, Usage
 from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.bucket.writers import WRITERS
@@ -275,7 +276,7 @@ class BucketStore(SegmentStore):
         if await self._context.run(Lane.DISK, self._keeps_files) and not await self._find_predecessors():
             raise RefusedError(
                 "This node already stores files on its disk, so it cannot change to a bucket.",
-                "Create a new data directory for the bucket: 'capsa --home DIR join', or 'recover'.",
+                at_terminal("Create a new data directory for the bucket: `capsa --home DIR join`, or 'recover'."),
             )
 
     async def close(self) -> None:

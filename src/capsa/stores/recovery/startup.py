@@ -51,6 +51,7 @@ from typing import Final, TypeAlias
 
 import apsw
 
+from capsa.advice import at_terminal
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import (
     SEGMENT_HEADER_SIZE,
@@ -132,7 +133,9 @@ def closed() -> DiskError:
 def index_failed(error: Exception) -> DiskError:
     """Why the index cannot be used, and what to do."""
     if isinstance(error, DAMAGES):
-        return DiskError("The store's index is damaged.", "Stop the node, then run 'capsa doctor --rebuild'.")
+        return DiskError(
+            "The store's index is damaged.", at_terminal("Stop the node, then run `capsa doctor --rebuild`.")
+        )
     return DiskError(f"The store's index cannot be read ({error}).", "Check the data directory's disk.")
 
 

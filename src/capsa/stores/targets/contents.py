@@ -10,6 +10,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.core.control.targets import TargetAddress
 from capsa.core.targets.layout import (
     DESCRIPTOR,
@@ -93,7 +94,7 @@ async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: 
         return await _read_descriptor(places.open(address), is_glance=is_glance)
     except CapsaError as error:
         for option, ours in _OPTIONS.items():
-            error.hint = error.hint.replace(option, ours)
+            error.advice = Advice(error.hint.replace(option, ours), error.advice.web)
         raise
 
 

@@ -130,7 +130,7 @@ class _Findings:
             yield
         except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding, and the other checks go on
             explained = self._explain(error)
-            self.add(Finding(name, Level.ERROR, explained.message, explained.hint))
+            self.add(Finding(name, Level.ERROR, explained.message, explained.advice))
 
     @property
     def hopeless(self) -> bool:

@@ -13,6 +13,7 @@ from typing import Final
 
 import apsw
 
+from capsa.advice import advise
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
@@ -93,7 +94,7 @@ def check_identity(root: Path) -> Finding:
     if home.device().node != home.node:
         raise HomeError(
             "The device key in this data directory belongs to another data directory.",
-            "Restore keys/device, or create a new data directory with 'capsa recover'.",
+            advise("Restore keys/device, or create a new data directory with `capsa recover`."),
         )
     return Finding("identity", Level.OK, "The device key and the membership certificates can be read.")
 
@@ -103,7 +104,7 @@ def check_keys(root: Path) -> Finding:
     try:
         sealed = isinstance(Home.open(root).keystore(), SealedKeystore)
     except CapsaError as error:
-        return judge.check_keys(problem=error.message, remedy=error.hint, sealed=False)
+        return judge.check_keys(problem=error.message, remedy=error.advice, sealed=False)
     return judge.check_keys(problem="", remedy="", sealed=sealed)
 
 
@@ -112,7 +113,7 @@ def check_settings(root: Path) -> Finding:
     try:
         read_settings(root)
     except CapsaError as error:
-        return judge.check_settings(problem=error.message, remedy=error.hint)
+        return judge.check_settings(problem=error.message, remedy=error.advice)
     return judge.check_settings(problem="", remedy="")
 
 
@@ -208,7 +209,7 @@ def check_versions() -> Finding:
 async def check_plugins(addresses: Iterable[str]) -> list[Finding]:
     """Report the addresses that a running node has skipped, because their plug-in is missing or broken."""
     errors = await asyncio.to_thread(find_unusable, addresses)
-    return [Finding("port", Level.ERROR, error.message, error.hint) for error in errors]
+    return [Finding("port", Level.ERROR, error.message, error.advice) for error in errors]
 
 
 async def check_port(address: str, tls: TlsFiles) -> Finding:
@@ -218,5 +219,5 @@ async def check_port(address: str, tls: TlsFiles) -> Finding:
     except RefusedError as error:
         return network.check_port(address, problem=why_not(error.__cause__ or error))
     except UsageError as error:
-        return Finding("port", Level.ERROR, error.message, error.hint)
+        return Finding("port", Level.ERROR, error.message, error.advice)
     return network.check_port(address, problem="")

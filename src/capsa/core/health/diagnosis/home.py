@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import Hint, advise, at_terminal
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import HomeError
 
@@ -54,12 +55,16 @@ def check_files(files: HomeFiles) -> Finding:
             _FILES,
             Level.ERROR,
             f"Files are missing from the data directory {files.folder}: {listed(files.missing)}.",
-            "Move it back if you have it. Then run 'capsa restart', or 'capsa up' if no node runs: the node fetches "
-            "what it lacks from other nodes."
+            advise(
+                "Move it back if you have it. Then run `capsa restart`, or `capsa up` if no node runs: the node "
+                "fetches what it lacks from other nodes."
+            )
             if list(files.missing) == ["store"]
             else (
-                "Restore the data directory from a backup, or make a new one with 'capsa recover' and the recovery "
-                "words."
+                advise(
+                    "Restore the data directory from a backup, or make a new one with `capsa recover` and the recovery "
+                    "words."
+                )
             ),
         )
     if files.unreadable:
@@ -97,7 +102,7 @@ def check_permissions(files: HomeFiles) -> Finding:
     return Finding(_PERMISSIONS, Level.OK, "Only this user can read the keys and settings.")
 
 
-def check_keys(*, problem: str, remedy: str, sealed: bool) -> Finding:
+def check_keys(*, problem: str, remedy: Hint, sealed: bool) -> Finding:
     """Report on the keystore: a `problem` when it was parsed, or whether a passphrase seals it."""
     if problem:
         return Finding("keys", Level.ERROR, problem, remedy)
@@ -106,12 +111,12 @@ def check_keys(*, problem: str, remedy: str, sealed: bool) -> Finding:
             "keys",
             Level.NOTE,
             "The owner's keys have no passphrase: anyone who can read this disk can read and remove all files.",
-            "Set one with 'capsa passphrase', unless the disk itself is encrypted.",
+            advise("Set one with `capsa passphrase`, unless the disk itself is encrypted."),
         )
     return Finding("keys", Level.OK, "The owner's keys are protected by a passphrase.")
 
 
-def check_settings(*, problem: str, remedy: str) -> Finding:
+def check_settings(*, problem: str, remedy: Hint) -> Finding:
     """Report a `problem` when `capsa.toml` was read, or none."""
     if problem:
         return Finding("settings", Level.ERROR, problem, remedy)
@@ -127,21 +132,23 @@ def check_process(process: Process) -> Finding:
             "node",
             Level.NOTE,
             "Another command is using this data directory, and the node is not running.",
-            "Run 'capsa up'.",
+            advise("Run `capsa up`."),
         )
     if process.held:
         return Finding(
             "node",
             Level.ERROR,
             f"{process.holder} It does not answer.",
-            "Wait a minute, because it may be starting or stopping. If it still does not answer, stop it and run "
-            "'capsa up'.",
+            advise(
+                "Wait a minute, because it may be starting or stopping. If it still does not answer, stop it and run "
+                "`capsa up`."
+            ),
         )
     return Finding(
         "node",
         Level.NOTE,
         "The node is not running, so other members cannot fetch the files that it stores for them.",
-        "Run 'capsa up'.",
+        advise("Run `capsa up`."),
     )
 
 
@@ -154,7 +161,10 @@ def check_database(name: str, *, problem: str, precious: bool) -> Finding:
             name,
             Level.ERROR,
             f"{name} is damaged ({problem}).",
-            "Check the disk. Then restore the file from a backup, or create a new data directory with 'capsa recover'.",
+            advise(
+                "Check the disk. Then restore the file from a backup, or create a new data directory with "
+                "`capsa recover`."
+            ),
         )
     return Finding(
         name,
@@ -170,8 +180,10 @@ def in_app_package(real_path: str) -> Finding:
         "location",
         Level.WARNING,
         f"Windows keeps the data directory in {real_path}, and deletes it when that app is reset or uninstalled.",
-        "Run 'capsa service remove' and 'capsa stop', move that folder to %USERPROFILE%\\.capsa, and run "
-        "'capsa service install'.",
+        advise(
+            "Run `capsa service remove` and `capsa stop`, move that folder to %USERPROFILE%\\.capsa, and run "
+            "`capsa service install`."
+        ),
     )
 
 
@@ -182,7 +194,7 @@ def no_access(
     if others_home:
         return HomeError(
             f"The data directory {folder} belongs to {owner}, and {user} may not use it.",
-            f"Run capsa as {owner}, or name another data directory with --home.",
+            at_terminal("Run capsa as {owner}, or name another data directory with --home.", owner=owner),
         )
     if owner == user:
         return HomeError(

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import advise, at_terminal
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.store.free_space import Margin
 from capsa.core.text.quantities import show_size
@@ -21,7 +22,7 @@ EARLIEST_UNIX_SECONDS: Final = 1_767_225_600.0
 LATEST_UNIX_SECONDS: Final = 4_102_444_800.0
 """2100-01-01."""
 OPEN_FILES_MIN: Final = 1024
-_RESTART: Final = "Run 'capsa restart'."
+_RESTART: Final = advise("Run `capsa restart`.")
 _BACK_SECONDS: Final = 300.0
 NETWORK_FILE_SYSTEMS: Final = frozenset(
     ("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "ceph", "glusterfs", "fuse.sshfs", "fuse.rclone", "davfs")
@@ -95,11 +96,14 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -
             "capacity",
             Level.NOTE,
             "No space for others has been set yet.",
-            "The first 'capsa up' offers half of the free space, or as much as --capacity says.",
+            at_terminal("The first `capsa up` offers half of the free space, or as much as --capacity says."),
         )
     if not capacity:
         return Finding(
-            "capacity", Level.NOTE, "This node stores nothing for others.", "To offer space, use 'capsa up --capacity'."
+            "capacity",
+            Level.NOTE,
+            "This node stores nothing for others.",
+            at_terminal("To offer space, use `capsa up --capacity`."),
         )
     left = capacity - used
     if disk is not None and left > disk.free:
@@ -107,14 +111,14 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -
             "capacity",
             Level.WARNING,
             "This node offers more space to others than the disk has free.",
-            "Free some space, or offer less with 'capsa up --capacity'.",
+            at_terminal("Free some space, or offer less with `capsa up --capacity`."),
         )
     if left * 20 < capacity:
         return Finding(
             "capacity",
             Level.NOTE,
             "Nearly all of the space for others is used.",
-            "Offer more with 'capsa up --capacity', if the disk has free space.",
+            at_terminal("Offer more with `capsa up --capacity`, if the disk has free space."),
         )
     return Finding("capacity", Level.OK, f"{_percent(used, capacity)} % of the space for others is used.")
 

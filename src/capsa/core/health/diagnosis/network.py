@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import Hint, advise, at_terminal
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.control.status import MISPLACED, StatusReply
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -20,11 +21,14 @@ _MEMBERS_TO_FOLLOW: Final = 3
 _TOLD_SECONDS: Final = 30 * 86400
 
 SHUT_OUT: Final = "Members refuse this computer: it was probably revoked, and nothing that it stores reaches them."
-RESCUE: Final = (
-    "Check that with 'capsa members --all' on another computer. Before you delete this data directory, run 'capsa get "
-    "-r . -o rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a "
-    "new data directory; if you were revoked yourself, ask for a new invite. If nobody meant to revoke you, keep this "
-    "data directory, which may hold a member's only backup, and give that invite to 'capsa join --again'."
+RESCUE: Final = advise(
+    "Check that with `capsa members --all` on another computer. Before you delete this data directory, run "
+    "`capsa get -r . -o rescued` here: some files may be only on this disk. To use this computer again, run "
+    "`capsa recover` in a new data directory; if you were revoked yourself, ask for a new invite. If nobody "
+    "meant to revoke you, keep this data directory, which may hold a member's only backup, and give that invite "
+    "to `capsa join --again`.",
+    web="To use this computer again, run 'capsa recover' in a new data directory; if you were revoked yourself, "
+    "ask for a new invite.",
 )
 
 
@@ -56,7 +60,7 @@ def check_port(address: str, *, problem: str) -> Finding:
             "port",
             Level.ERROR,
             f"The node cannot listen on {address}: {problem}.",
-            "Stop the program that uses this port, or choose another port with 'capsa up --listen'.",
+            at_terminal("Stop the program that uses this port, or choose another port with `capsa up --listen`."),
         )
     return Finding("port", Level.OK, f"The node can listen on {address}.")
 
@@ -75,7 +79,9 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
             _ADDRESSES,
             Level.ERROR,
             f"This node advertises {listed(strangers)}, but another program answers there.",
-            "Set the right address with 'capsa up --advertise URL', or correct the port forwarding in the router.",
+            at_terminal(
+                "Set the right address with `capsa up --advertise URL`, or correct the port forwarding in the router."
+            ),
         )
     if reachable == "yes":
         return Finding(_ADDRESSES, Level.OK, "Other nodes have connected to this one.")
@@ -89,25 +95,32 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
             _ADDRESSES,
             Level.NOTE,
             f"This node answers at its own address; {tried}.",
-            "If none ever does: use 'capsa up --map-port on', or forward the port in the router and set its address "
-            "with 'capsa up --advertise URL'.",
+            at_terminal(
+                "If none ever does: use `capsa up --map-port on`, or forward the port in the router and set its "
+                "address with `capsa up --advertise URL`."
+            ),
         )
     return Finding(
         _ADDRESSES,
         Level.WARNING,
         f"This node cannot reach itself at {listed([answer.address for answer in answers])}, and no other node has "
         "connected to it.",
-        "Open the port in the firewall, or forward it in the router and set its address with 'capsa up --advertise "
-        "URL'. Otherwise this node works only while it can connect to a member.",
+        advise(
+            "Open the port in the firewall, or forward it in the router and set its address with "
+            "`capsa up --advertise URL`. Otherwise this node works only while it can connect to a member.",
+            web="Otherwise this node works only while it can connect to a member.",
+        ),
     )
 
 
-def check_router(state: str, addresses: Sequence[str], sentence: str, advice: str) -> Finding:
+def check_router(state: str, addresses: Sequence[str], sentence: str, advice: Hint) -> Finding:
     """Check that the router forwards the port, as its owner wants; the arguments are those of a `RouterReport`."""
     if state == "open":
         return Finding("router", Level.OK, f"{sentence} The public address is {listed(addresses)}.", advice)
     if state == "elsewhere":
-        advice = "If it is your own: start once with 'capsa up --map-port off', then with 'capsa up --map-port on'."
+        advice = at_terminal(
+            "If it is your own: start once with `capsa up --map-port off`, then with `capsa up --map-port on`."
+        )
     return Finding("router", Level.WARNING if state == "failed" else Level.NOTE, sentence, advice)
 
 
@@ -124,7 +137,9 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 _PEERS,
                 Level.WARNING,
                 "No other node is known: all files are stored on this disk only.",
-                "Invite others with 'capsa invite', or run 'capsa up --peer URL' with the address of a member.",
+                at_terminal(
+                    "Invite others with `capsa invite`, or run `capsa up --peer URL` with the address of a member."
+                ),
             )
         ]
     findings = [_check_silence(peers)]
@@ -134,7 +149,9 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 "size",
                 Level.WARNING,
                 f"{count_of(len(peers), 'other node')} cannot hold the {copies} copies that this network wants.",
-                "Invite more members with 'capsa invite', or store files with fewer copies ('capsa put --copies').",
+                at_terminal(
+                    "Invite more members with `capsa invite`, or store files with fewer copies (`capsa put --copies`)."
+                ),
             )
         )
     elif 0 < owners - 1 < copies:  # a cluster of one owner is meant to have no other member
@@ -144,7 +161,7 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 Level.NOTE,
                 f"The {copies} copies are on different computers, but the network has only "
                 f"{count_of(owners - 1, 'other member')}: one person holds several copies.",
-                "Copies are safest with different owners: invite more members with 'capsa invite'.",
+                advise("Copies are safest with different owners: invite more members with `capsa invite`."),
             )
         )
     return findings
@@ -158,7 +175,9 @@ def _check_silence(peers: Sequence[Peer]) -> Finding:
             _PEERS,
             Level.NOTE if any(peer.resting for peer in peers) else Level.ERROR,
             f"No other node answers; {len(peers)} {'is' if len(peers) == 1 else 'are'} known.",
-            "Check the network connection of this computer, or give a member's address with 'capsa up --peer URL'.",
+            at_terminal(
+                "Check the network connection of this computer, or give a member's address with `capsa up --peer URL`."
+            ),
         )
     announced = [f"{peer.name} until {peer.away}" for peer in peers if peer.state != "alive" and peer.away]
     if announced and len(alive) + len(announced) == len(peers):
@@ -212,7 +231,7 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
             "membership",
             Level.WARNING,
             "This computer has left the network.",
-            "Its data directory can be deleted. To rejoin, run 'capsa recover' with a new one.",
+            advise("Its data directory can be deleted. To rejoin, run `capsa recover` with a new one."),
         )
     if shut_out:
         return Finding("membership", Level.ERROR, SHUT_OUT, RESCUE)
@@ -223,7 +242,11 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
         "membership",
         Level.WARNING,
         f"No member has accepted this computer yet{because}.",
-        "Run 'capsa up' here while a member's node runs. If the invite was used or has expired, ask for a new one.",
+        advise(
+            "Run `capsa up` here while a member's node runs. If the invite was used or has expired, ask for a new one.",
+            web="Leave this computer on, and see First steps. If the invite was used or has expired, ask for a new "
+            "one.",
+        ),
     )
 
 
@@ -287,7 +310,7 @@ def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     if not gaps:
         return []
     told = incomplete(gaps, "Files may be hidden, and none can be removed")
-    return [Finding("file list", Level.ERROR, told.message, told.hint, {"devices": list(told.devices)})]
+    return [Finding("file list", Level.ERROR, told.message, told.advice, {"devices": list(told.devices)})]
 
 
 def check_floods(slowed: Sequence[str]) -> list[Finding]:
@@ -299,8 +322,10 @@ def check_floods(slowed: Sequence[str]) -> list[Finding]:
             "floods",
             Level.WARNING,
             f"This computer is rate-limiting members who send too many requests: {listed(slowed)}.",
-            "Ask them what their computers are doing. If it is deliberate, 'capsa revoke NAME' ends their "
-            "membership, and 'capsa evict NAME' stops storing their data here.",
+            advise(
+                "Ask them what their computers are doing. If it is deliberate, `capsa revoke NAME` ends their "
+                "membership, and `capsa evict NAME` stops storing their data here."
+            ),
         )
     ]
 
@@ -315,7 +340,7 @@ def check_secret(outdated: Sequence[str]) -> list[Finding]:
             Level.WARNING,
             f"The old secret of the network is still in use, since capsa is too old for a new one on: "
             f"{listed(outdated)}.",
-            "Update capsa there and start its node. Then run 'capsa rotate --finish'.",
+            "Update capsa there and start its node." + at_terminal("Then run `capsa rotate --finish`."),
         )
     ]
 
@@ -363,8 +388,10 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
                 "duplicate",
                 Level.ERROR,
                 "Another process uses a copy of this data directory, so neither stores anything new.",
-                "Stop one of the two and delete its copy of the data directory, then restart the other. For a second "
-                "device, create a separate data directory with 'capsa recover'.",
+                advise(
+                    "Stop one of the two and delete its copy of the data directory, then restart the other. For a "
+                    "second device, create a separate data directory with `capsa recover`."
+                ),
             )
         )
     if forks:
@@ -374,8 +401,10 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
                 Level.WARNING,
                 "Two copies of a data directory were in use, and both changed its catalog "
                 f"({count_of(forks, 'device')}).",
-                "The next 'capsa put' there merges the changes, so that nothing is lost. Use only one copy from now "
-                "on.",
+                advise(
+                    "The next `capsa put` there merges the changes, so that nothing is lost. Use only one copy from "
+                    "now on."
+                ),
             )
         )
     if alarms:
@@ -384,7 +413,7 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
                 "invites",
                 Level.WARNING,
                 f"{count_of(alarms, 'invite')} {'was' if alarms == 1 else 'were'} used by more than one person.",
-                "Ask the people you invited whether they know the members that 'capsa peers' lists.",
+                advise("Ask the people you invited whether they know the members that `capsa peers` lists."),
             )
         )
     return findings
@@ -399,7 +428,10 @@ def check_flooding(names: Sequence[str]) -> list[Finding]:
             "flooding",
             Level.WARNING,
             f"Very many invites or other statements come from {listed(names)}: nobody else may be able to join soon.",
-            "Look at 'capsa members'. The network's leader can stop this with 'capsa revoke NAME --with-invitees'.",
+            advise(
+                "Look at `capsa members`. The network's leader can stop this with `capsa revoke NAME --with-invitees`.",
+                web="Look at 'capsa members'.",
+            ),
         )
     ]
 

@@ -10,6 +10,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import asdict, replace
 
+from capsa.advice import advise
 from capsa.api.backup.order import BackupSummary
 from capsa.api.backup.sources import ExcludedFileError, ExcludeFiles
 from capsa.api.copies.outlook import CopyOutlook, ask_outlook
@@ -45,7 +46,6 @@ from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
 from capsa.platform.limits import share_one_heap
 from capsa.platform.processes import shell_command
-from capsa.shell import quote
 
 EXPLANATION: Final = (
     "Backups are incremental: capsa stores only new and changed files, with their owners, permissions and extended "
@@ -378,19 +378,25 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
         notes.append(f"{count_of(kept, 'file is', 'files are')} only in the cloud now; the stored content is kept.")
     notes += [f"{DOWNLOAD_REMEDY}."] * bool(done.not_backed_up)
     if done.unacknowledged:
-        notes.append(
+        kept_back = advise(
             "A file in the cloud may be a missing file under a new name, so deleted files stay in the backup until you "
-            f"do that or run: capsa acknowledge {quote(done.key)}"
+            "do that or run: `capsa acknowledge {key}`",
+            key=done.key,
         )
+        notes.append(kept_back.text)
     if done.pinned:
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
-        remedy = f"If that was intended, run: capsa acknowledge {quote(done.key)}"
+        remedy = advise("If that was intended, run: `capsa acknowledge {key}`", key=done.key)
         notes.append(f"{changed} were removed or changed, so the snapshot{pinned} is pinned. {remedy}")
     if done.late:
+        remedy = advise(
+            "Get its files with `capsa restore {key} --at={id} -o DIR`, then run `capsa acknowledge {key}`.",
+            key=done.key,
+            id=done.late.id[:ID_SHOWN],
+        )
         notes.append(
             f"The replaced computer's snapshot{name_snapshot(done.late)} is later than the backup that was restored. "
-            f"Get its files with 'capsa restore {quote(done.key)} --at {done.late.id[:ID_SHOWN]} -o DIR', "
-            f"then run 'capsa acknowledge {quote(done.key)}'."
+            + remedy.text
         )
     notes += [done.failure] if done.snapshot and done.snapshot.damaged else []
     notes += ["Earlier backups were repaired. 'capsa snapshots' marks any that are still damaged."] * done.repaired

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
@@ -32,7 +33,6 @@ from capsa.faces.cli.output import Json, Screen, one_line, safe_line
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN
-from capsa.shell import quote
 
 _UNKNOWN: Final = "-"
 _NAMED_MAX: Final = 10
@@ -275,7 +275,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
         backups = [one for one in (await BackupFolders.find(connection)).paths if not folder or overlap(one, folder)]
     screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
     for key in sorted(max(one, folder, key=len) for one in backups):
-        command = f"capsa restore {quote(key)} --in-place --at {quote(options.at)}"
+        command = advise("`capsa restore {key} --in-place --at={time}`", key=key, time=options.at).text
         screen.note(f"The files of {one_line(key)} on the disk were not changed. To restore them: {one_line(command)}")
     if added:
         kept = "None was removed: --remove-added moves those of a named folder to the bin."

@@ -233,7 +233,7 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
     """
     if options.kit is None:
         if options.card is None and is_terminal(sys.stdin):
-            screen.note(FROM_DISK_HINT)
+            screen.note(FROM_DISK_HINT.text)
         text = _card_text(options.card)
         card = _card(text)
         if options.phrase_file is None and wordlist().count(text) >= PHRASE_WORDS:  # a kit, given as CARD
@@ -255,7 +255,7 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
     except UsageError as error:
         problem, advice = (error.message, error.hint) if has_card(kit) else ("This kit has no contact card.", "")
         other = "A card from any member ('capsa card') does as well: give it as CARD in addition to --kit."
-        hint = f"{advice.removesuffix(FROM_DISK_HINT)}{other} {FROM_DISK_HINT}"
+        hint = f"{advice.removesuffix(FROM_DISK_HINT.text)}{other} {FROM_DISK_HINT}"
         raise UsageError(problem, hint) from None
 
 

@@ -204,7 +204,7 @@ async def _write_tar(what: ArchiveArguments, options: Namespace, screen: Screen)
 
 def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
     if done.readable:
-        screen.warn(describe_readable(done.key, done.readable))
+        screen.warn(describe_readable(done.key, done.readable).text)
     return Exit.DONE if done.complete else Exit.FAILED
 
 
@@ -262,7 +262,7 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         why = "cannot be read" if plan.newer.unreadable else "does not have it"
         screen.warn(f"{plan.key} is from an earlier backup: the newer snapshot{name_snapshot(plan.newer)} {why}.")
     for one in plan.diverged:
-        screen.warn(describe_diverged(plan.key, one))
+        screen.warn(describe_diverged(plan.key, one).text)
     if plan.left_out:
         screen.warn(describe_left_out(plan.left_out, plan.left_out_count))
     if plan.later:

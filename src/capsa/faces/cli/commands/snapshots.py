@@ -56,7 +56,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         where = join([line.name for line in unchecked])
         screen.note(one_line(f"Some data is on no computer, and may be on {where}. {advise_check(unchecked)}"))
     elif advice := advise_other_disk(targets):
-        screen.note(one_line(advice))
+        screen.note(one_line(str(advice)))
     if not shown and not context.link.gaps.since():
         what = f"No snapshot contains {options.prefix}." if there_are_some else "There are no snapshots yet."
         screen.note(f"{what} 'capsa backup' or 'capsa snapshot' makes one.")

@@ -19,6 +19,6 @@ async def offer_passphrase_file(connection: HomeConnection, screen: Screen) -> N
         "that you create."
     )
     question = f"{paragraphs([why, MEANING])}\nPath of that file (Enter shows other ways): "
-    if path := await ask_shown(question, connection.workers, instead=WAYS):
+    if path := await ask_shown(question, connection.workers, instead=WAYS.text):
         await choose_passphrase_file(connection.home, expanded(path))
         screen.note("The node reads the passphrase from that file until you run 'capsa lock --unattended'.")

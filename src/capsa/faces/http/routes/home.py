@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct, field
 from starlette.responses import HTMLResponse, Response
 
+from capsa.advice import advise
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.kit import are_words_of, note_tried, tried_at
@@ -122,7 +123,9 @@ async def start_alone(call: Call, body: ThisNode) -> ToDo:
     root = call.root
     _check_node(call, body.node)
     if not await asyncio.to_thread(can_be_installed, root):
-        raise RefusedError("This computer starts no services for you.", "Start capsa yourself, with 'capsa web'.")
+        raise RefusedError(
+            "This computer starts no services for you.", advise("Start capsa yourself, with `capsa web`.")
+        )
     try:
         await asyncio.to_thread(_install, root)
     except OSError as error:

@@ -147,7 +147,7 @@ def _begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
     async def work(count: Callable[[int], None]) -> str:
         [update] = await call.client.sync_targets(target, check=check, progress=count)
         if update.state != "current":
-            raise RefusedError(update.failure, update.advice)
+            raise RefusedError(update.failure, update.full_advice)
         if update.repaired:
             return f"{update.name} was repaired: {count_of(update.repaired, 'damaged block')} replaced."
         return f"{update.name} was checked, and no damage was found." if check else f"{update.name} was updated."

@@ -184,7 +184,7 @@ class Ending:
     async def _add_copy_if_advised(self, home: str, advice: str) -> None:
         """Ask for a second copy if a computer has the only one that was asked for: it must not be green till then."""
         cast = self._cast
-        if advice == SECOND_COPY and Feature.NO_LOCAL_COPY in cast.plan.features:
+        if advice == SECOND_COPY.text and Feature.NO_LOCAL_COPY in cast.plan.features:
             if len(cast.friends) < 2:
                 await self._troubles.invite(Command(home), self._chance)
             if await cast.command(Command(home), _wanted_copies) == 1:
