@@ -17,6 +17,7 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.api.schedule.status import write_troubles
 from capsa.core.drill import DrillHistory
 from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.text.times import show_day
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import PATIENCE_SECONDS, start, until_alive
@@ -81,7 +82,7 @@ def test_in_each_situation(tmp_path):
             change_drills(
                 ann, lambda _: DrillHistory(86400, 2 * 86400, "1 of 2 files could not be recovered", tried=time.time())
             )
-            assert agree(site, "risk", "The recovery drill of 1970-01-03 failed: 1 of 2") == "degraded"
+            assert agree(site, "risk", f"The recovery drill of {show_day(2 * 86400)} failed: 1 of 2") == "degraded"
             assert run_well(ann, "status").last["drilled"] == "1970-01-02T00:00:00Z"
             run_well(ann, "drill")
         assert agree(site, "working", "Ben's computer has been off since") == "alone"

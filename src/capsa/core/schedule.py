@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of, parse_duration, show_seconds
+from capsa.core.text.times import show_moment, tell_since
 from capsa.errors import UsageError
 
 DAY: Final = 86400
@@ -168,8 +169,8 @@ def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzi
         return f"{rule.key} was never backed up: {history.problem or unread}"
     why = history.problem or "the node was not running, or the backup is still running"
     day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.kept, now))
-    form = "%H:%M" if day.date() == today.date() else "%A" if 0 <= now - history.kept < 6 * DAY else "%Y-%m-%d"
-    return f"{rule.key} not backed up since {day:{form}}: {why}"
+    since = tell_since(today, day) if history.kept <= now else show_moment(history.kept, zone)
+    return f"{rule.key} not backed up since {since}: {why}"
 
 
 def describe_slower(reason: str) -> str:

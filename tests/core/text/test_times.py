@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from capsa.core.snapshots.moments import parse_instant
-from capsa.core.text.times import moment, rfc3339
+from capsa.core.snapshots.moments import parse_instant, parse_period, parse_retention
+from capsa.core.text.times import moment, rfc3339, show_day, show_deadline, show_moment
 from capsa.errors import UsageError
 
 
@@ -89,3 +89,22 @@ def test_a_time_that_may_mean_another_is_asked_about(text: str, asked: str) -> N
 )
 def test_any_time_is_a_whole_second_of_the_years_1_to_9999(seconds, expected):
     assert moment(seconds) == expected
+
+
+@pytest.mark.parametrize("hours", [-11, 0, 5.5, 14])
+@pytest.mark.parametrize("at", [-86401, 0, 1700000000, 1709251199, 4102358400])
+def test_a_time_that_was_shown_is_read_as_the_period_that_contains_it(at, hours):
+    zone = timezone(timedelta(hours=hours))
+    lengths = {show_moment(at, zone, with_seconds=True): 1, show_moment(at, zone): 60, show_day(at, zone): 86400}
+    for shown, length in lengths.items():
+        period = parse_period(shown, 1700000000, zone)
+        assert period.start <= at < period.end == period.start + length
+
+
+@pytest.mark.parametrize("until", [4102358400, 4102358459])
+def test_a_deadline_that_was_shown_is_read_as_the_same_second(until):
+    assert parse_retention(show_deadline(until), 1700000000) == (until, 0)
+
+
+def test_a_time_that_has_no_local_form_is_shown_in_utc():
+    assert show_moment(1e15, timezone(timedelta(hours=2))) == "31 December 9999, 23:59 UTC"

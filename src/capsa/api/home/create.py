@@ -45,7 +45,9 @@ from capsa.core.signatures import encode_signed
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_moment,
+)
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 
 T = TypeVar("T")
@@ -229,7 +231,7 @@ def read_invite(text: str) -> Invite:
     invite = parse_invite(text)
     expires = invite.grant.expires
     if expires and SystemClock().now() > expires:
-        raise RefusedError(f"This invite expired at {rfc3339(expires)}.", "Ask for a new one.")
+        raise RefusedError(f"This invite expired at {show_moment(expires)}.", "Ask for a new one.")
     return invite
 
 

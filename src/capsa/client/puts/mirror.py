@@ -34,7 +34,9 @@ from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_deadline,
+)
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.status import read_status
 from capsa.runtime import Lane
@@ -262,7 +264,7 @@ class FolderMirror:
             elif (until := max(version.retain_until for version in view.versions)) > now:
                 text = (
                     f"{view.key} is no longer in the local folder, but it stays stored because it is retained until "
-                    f"{rfc3339(until)}."
+                    f"{show_deadline(until)}."
                 )
                 retained.append(Removed(view.key, error=RefusedError(text)))
             else:

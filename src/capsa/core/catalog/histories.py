@@ -15,7 +15,9 @@ from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.pages import Kind
 from capsa.core.ids import ClaimId
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_deadline,
+)
 from capsa.errors import RefusedError
 
 Layer: TypeAlias = VersionEntry | Marker
@@ -26,7 +28,7 @@ class RetainedError(RefusedError):
     """A version cannot be removed yet."""
 
     def __init__(self, key: str, until: int) -> None:
-        super().__init__(f"{key} is retained until {rfc3339(until)}.", "Remove it after that time.")
+        super().__init__(f"{key} is retained until {show_deadline(until)}.", "Remove it after that time.")
 
 
 class Keeping(Enum):

@@ -17,7 +17,9 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_deadline,
+)
 from capsa.errors import RefusedError, UsageError
 
 RENAMES_MAX: Final = REMOVES_MAX
@@ -119,7 +121,9 @@ def _check(
     cannot = f"{newest.key} cannot be {route.done}"
     until = max(version.retain_until for version in versions)
     if route.move and until > now:
-        raise RefusedError(f"{cannot}: it is retained until {rfc3339(until)}.", "Copy it, or move it after that time.")
+        raise RefusedError(
+            f"{cannot}: it is retained until {show_deadline(until)}.", "Copy it, or move it after that time."
+        )
     if route.source != route.target and route.is_source(key):
         raise RefusedError(f"{cannot} to {key}, which is {route.done} itself.", "Use a new name first.")
     if (clash := target.clash(newest.kind)) is not None:

@@ -16,7 +16,9 @@ from msgspec import Struct
 from capsa.advice import advise
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Troubles
 from capsa.core.health.verdict import Verdict
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_day,
+)
 
 _SENTENCES: Final = {
     Problem.DISK: "The disk has failed.",
@@ -58,7 +60,7 @@ def alert_of(alarm: Alarm, computer: str) -> Alert:
     sentence = _SENTENCES[alarm.problem]
     if alarm.event is AlarmEvent.OVER:
         return Alert(Service.NTFY, {"Title": "capsa: a problem is over"}, f"{computer}: No longer true: {sentence}")
-    body = f"{computer}: {sentence} This began on {rfc3339(alarm.since)[:10]}. {_ADVICE}"
+    body = f"{computer}: {sentence} This began on {show_day(alarm.since)}. {_ADVICE}"
     return Alert(Service.NTFY, {"Title": "capsa: your files need attention", "Priority": "high"}, body)
 
 

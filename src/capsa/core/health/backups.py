@@ -11,14 +11,16 @@ from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.pause import PauseReason
 from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_day,
+)
 
 
 def check_drills(history: DrillHistory) -> list[Finding]:
     """Report a drill that failed. That there was none yet is no fault."""
     if not history.problem:
         return []
-    message = f"The recovery drill of {rfc3339(history.failed)[:10]} failed: {history.problem}."
+    message = f"The recovery drill of {show_day(history.failed)} failed: {history.problem}."
     return [Finding("drill", Level.ERROR, message, advise("Run `capsa drill` to see what is missing."))]
 
 

@@ -1,4 +1,4 @@
-"""Parse the days and times that people write, and show a time to people.
+"""Parse the days and times that people write.
 
 `parse_period` reads the value of every option that takes a time. The other parsers choose one end of its result.
 """
@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import MONTHS, WEEKDAYS, parse_day
+from capsa.core.text.times import show_moment as show_moment  # noqa: PLC0414 - the inverse of `parse_moment`
 from capsa.errors import UsageError
 
 EXAMPLES: Final = "2026-12-15, '15 Dec 2026 03:00', yesterday or '3 days ago'"
@@ -117,9 +118,8 @@ def parse_instant(text: str, now: float, zone: tzinfo | None = None) -> float:
 def parse_retention(text: str, now: float, zone: tzinfo | None = None) -> tuple[int, int]:
     """Return the end of a retention in Unix seconds, and the seconds by which it may end earlier; `UsageError`.
 
-    Takes a duration, or a future day or time with its year. A day alone begins in UTC, as the ends of retentions are
-    shown. A put that is repeated daily with a duration need not extend the retention every day: a hundredth of it makes
-    no difference.
+    Takes a duration, or a future day or time with its year. A day alone begins in UTC. A put that is repeated daily
+    with a duration need not extend the retention every day: a hundredth of it makes no difference.
     """
     if _YEAR.fullmatch(text.strip()):
         raise UsageError(f"{text!r} is a year, not a date.", f"Write {text.strip()}-12-31, or a duration such as 10y.")
@@ -147,12 +147,6 @@ def parse_time_of_day(text: str) -> int:
             at = _clock(found)
             return at.hour * 60 + at.minute
     raise UsageError(f"{text!r} is not a time of day.", "Write it in local time, like 03:00 or 22:30.")
-
-
-def show_moment(unix_seconds: float, zone: tzinfo | None = None) -> str:
-    """Return a local time for people, to the minute: `15 December 2026, 03:00`."""
-    moment = local_time(unix_seconds, zone)
-    return f"{moment.day} {MONTHS[moment.month - 1]} {moment.year:04}, {moment:%H:%M}"
 
 
 def _parse(plain: str, now: float, zone: tzinfo | None) -> Period | None:

@@ -10,7 +10,6 @@ from typing import Final, Protocol, TypeVar
 
 from capsa.advice import Hint, advise, at_terminal
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment, parse_period, show_moment
-from capsa.core.text.times import rfc3339
 from capsa.errors import NotFoundError, UsageError
 
 _LATEST: Final = ("latest", "newest", "now")
@@ -137,7 +136,9 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
     if not found:
         raise NotFoundError(f"No snapshot is called {text!r}, or was made at that time.", _near(text, snapshots))
     if len(found) > 1:
-        ids = ", ".join(f"{one.id[:ID_SHOWN]} ({rfc3339(one.created)})" for one in found[:_SHOWN])
+        ids = ", ".join(
+            f"{one.id[:ID_SHOWN]} ({show_moment(one.created, zone, with_seconds=True)})" for one in found[:_SHOWN]
+        )
         raise UsageError(
             f"{text!r} means {len(found)} snapshots.", at_terminal("Add --prefix, or write the id: {ids}.", ids=ids)
         )

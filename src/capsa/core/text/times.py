@@ -1,9 +1,13 @@
-"""Format times, and read days that are written in numbers."""
+"""Format times, and read days that are written in numbers.
+
+People get local times from `show_moment` and `show_day`, which the health status abbreviates with the `tell_`
+functions. `rfc3339` is for programs: JSON, logs and the names of files.
+"""
 
 from __future__ import annotations
 
 import re
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, tzinfo
 from typing import Final
 
 from capsa.errors import UsageError
@@ -24,6 +28,10 @@ MONTHS: Final = (
 )
 WEEKDAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 """In English, whatever the locale."""
+MOMENT_WIDTH: Final = len("30 September 2026, 03:00")
+"""The width of a column of times to the minute."""
+SECOND_WIDTH: Final = MOMENT_WIDTH + len(":00")
+"""The width of a column of times to the second."""
 
 _EARLIEST = -62135596800
 """0001-01-01."""
@@ -46,6 +54,32 @@ def rfc3339(unix_seconds: float) -> str:
     return moment(unix_seconds).isoformat().replace("+00:00", "Z")
 
 
+def show_moment(unix_seconds: float, zone: tzinfo | None = None, *, with_seconds: bool = False) -> str:
+    """Return a time for people, by default in this computer's time zone: `15 December 2026, 03:00`."""
+    at, suffix = moment(unix_seconds), ""
+    try:
+        at = at.astimezone(zone)
+    except (OverflowError, OSError, ValueError):  # the ends of the calendar, and on Windows all times before 1970
+        suffix = " UTC"
+    seconds = f":{at.second:02}" if with_seconds else ""
+    return f"{at.day} {MONTHS[at.month - 1]} {at.year:04}, {at.hour:02}:{at.minute:02}{seconds}{suffix}"
+
+
+def show_day(unix_seconds: float, zone: tzinfo | None = None) -> str:
+    """Return the day of `show_moment`: `15 December 2026`."""
+    return show_moment(unix_seconds, zone).partition(",")[0]
+
+
+def show_deadline(unix_seconds: float) -> str:
+    """Return the end of a retention or a validity, with its seconds unless they are zero, so that it is never early."""
+    return show_moment(unix_seconds, with_seconds=moment(unix_seconds).second > 0)
+
+
+def show_return_day(unix_seconds: float) -> str:
+    """Return the day on which an absence ends. It is a day in UTC, because `capsa away --until` reads it so."""
+    return show_day(unix_seconds, UTC)
+
+
 def parse_day(text: str) -> date | None:
     """Return a day such as `2036-01-31`, `31.1.2036` or `1/31/2036`; None if the text has another form.
 
@@ -61,6 +95,12 @@ def parse_day(text: str) -> date | None:
         meanings = f"{year:04}-{other:02}-{one:02} or {year:04}-{one:02}-{other:02}"
         raise UsageError(f"{text!r} may mean {meanings}.", "Write the one that you mean.")
     return date(year, other, one) if one > 12 else date(year, one, other)
+
+
+def tell_time(now: datetime, then: datetime) -> str:
+    """Return `show_moment` of a time, without the day if that is today."""
+    day, _, time = (shown := show_moment(then.timestamp())).partition(", ")
+    return time if day == show_day(now.timestamp()) else shown
 
 
 def tell_since(now: datetime, then: datetime) -> str:

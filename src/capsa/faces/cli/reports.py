@@ -12,7 +12,10 @@ from msgspec.structs import asdict
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile, remote_copies
 from capsa.core.members.choices import CopyRule
 from capsa.core.text.quantities import count_of, show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    rfc3339,
+    show_deadline,
+)
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.output import Screen, about, and_more, describe, one_line
@@ -179,7 +182,7 @@ class PutReport(Report):
                 what += f" in {stored.seconds:.1f} s"
             what += ", still growing" if stored.growing else ""
             shown = show_copies(copies, local=False) if self._many else self._show_copies(copies, stored.away)
-            retained = f", retained until {rfc3339(until)}" if until else ""
+            retained = f", retained until {show_deadline(until)}" if until else ""
             self._screen.say(f"{one_line(stored.key)}: {what}, {shown}{retained}")
         if stored.redated:
             self._screen.note(f"{one_line(stored.key)}: its time cannot be stored; the nearest possible time is used.")

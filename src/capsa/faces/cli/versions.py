@@ -17,7 +17,12 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    rfc3339,
+    show_deadline,
+    show_moment,
+    show_return_day,
+)
 from capsa.errors import CapsaError
 from capsa.faces.cli.output import Json, one_line, safe_line
 
@@ -37,12 +42,12 @@ def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> 
 
 def show_mtime(version: VersionEntry) -> str:
     """Return when it was last modified, before it was put."""
-    return rfc3339(version.mtime_ns / 1e9)
+    return show_moment(version.mtime_ns / 1e9)
 
 
 def show_retention(version: VersionEntry) -> str:
     """Return until when it cannot be removed; empty if that was never asked for."""
-    return rfc3339(version.retain_until) if version.retain_until else ""
+    return show_deadline(version.retain_until) if version.retain_until else ""
 
 
 def show_size_of(version: VersionEntry) -> str:
@@ -117,5 +122,5 @@ def away_as_json(line: AwayLine, now: float) -> Json:
 
 def _age(line: AwayLine) -> str:
     if line.until:
-        return f" until {rfc3339(line.until)[:10]}"
+        return f" until {show_return_day(line.until)}"
     return f" for {show_age(max(line.seconds, 1.0))}" if line.seconds >= 0 else " since before this node started"

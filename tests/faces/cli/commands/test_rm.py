@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from capsa.core.text.times import show_moment
 from capsa.faces.cli.demo.processes import command
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network
@@ -121,7 +122,7 @@ def test_retention_only_grows(network: Network, folder: str, tmp_path: Path) -> 
     plain = [word for word in command(network.ann, "put", sea, "--as", key, "--retain", "1d") if word != "--json"]
     done = subprocess.run(plain, capture_output=True, check=True)
     assert b"retained for longer" in done.stderr
-    assert b"retained until 2099-12-31T00:00:00Z" in done.stdout
+    assert f"retained until {show_moment(4102358400)}".encode() in done.stdout
     for wrong in ("0", "x", "1999-01-01", "-1d", "2036-13-01", ""):
         assert run(network.ann, "put", sea, "--as", key, f"--retain={wrong}").code == 2, wrong
 

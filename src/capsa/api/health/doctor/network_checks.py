@@ -33,7 +33,9 @@ from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_return_day,
+)
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
 
 ANSWER_SECONDS: Final = 3.0
@@ -160,7 +162,7 @@ async def _probe(link: HomeLink, probes: Sequence[tuple[str, str, bytes]]) -> li
 
 
 def _peer(line: q.PeerLine) -> judge.Peer:
-    away = rfc3339(line.away_until)[:10] if line.away_until else ""
+    away = show_return_day(line.away_until) if line.away_until else ""
     return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_resting(line))
 
 

@@ -15,7 +15,9 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.text.quantities import show_seconds
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_deadline,
+)
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import add_common
 from capsa.faces.cli.output import Json, Screen
@@ -140,7 +142,7 @@ def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
 def _allowed(key: AccessKey, now: float) -> str:
     rights = ", ".join(right for right in Right if right in key.rights)
     lock = f" for up to {show_seconds(key.longest_lock)}" if key.longest_lock else ""
-    end = f", {'until' if key.expires > now else 'but expired at'} {rfc3339(key.expires)}" if key.expires else ""
+    end = f", {'until' if key.expires > now else 'but expired at'} {show_deadline(key.expires)}" if key.expires else ""
     return f"can {rights}{lock} in {key.folder or 'all folders'}{end}"
 
 

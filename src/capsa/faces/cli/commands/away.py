@@ -7,6 +7,7 @@ from typing import Final
 
 from capsa.api.members.network import announce_absence
 from capsa.core.text.quantities import count_of
+from capsa.core.text.times import show_return_day
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
@@ -37,7 +38,9 @@ async def main(options: Namespace, screen: Screen) -> None:
         absence = await announce_absence(context, options.until or "", back=options.back)
     screen.document(absence)
     until = absence.until
-    screen.say(f"This computer is away until {until:%Y-%m-%d}." if until else "No absence is announced.")
+    screen.say(
+        f"This computer is away until {show_return_day(until.timestamp())}." if until else "No absence is announced."
+    )
     if options.until or options.back:
         if absence.told:
             screen.note(

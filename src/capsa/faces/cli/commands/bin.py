@@ -20,7 +20,11 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_key, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.quantities import count_of, join, show_seconds, show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    SECOND_WIDTH,
+    rfc3339,
+    show_moment,
+)
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.drawing.progress import Progress
@@ -173,8 +177,9 @@ def _as_json(entry: BinDetails) -> Json:
 
 def _as_text(entry: BinDetails) -> str:
     size = show_size(entry.size) if entry.kind == "file" else entry.kind
-    removed = _UNKNOWN if entry.removed is None else rfc3339(entry.removed.timestamp())
-    return f"{size:>9}  {removed:20}  {entry.number:4}  {entry.id[:ID_SHOWN]}  {_time_left(entry):18}  {entry.key}"
+    removed = _UNKNOWN if entry.removed is None else show_moment(entry.removed.timestamp(), with_seconds=True)
+    version = f"{entry.number:4}  {entry.id[:ID_SHOWN]}"
+    return f"{size:>9}  {removed:>{SECOND_WIDTH}}  {version}  {_time_left(entry):18}  {entry.key}"
 
 
 def _time_left(entry: BinDetails) -> str:

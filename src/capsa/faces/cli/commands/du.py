@@ -9,6 +9,7 @@ from msgspec.structs import asdict
 
 from capsa.api.search.usage import DiskUsage, measure
 from capsa.core.text.quantities import count_of, parse_count, show_size
+from capsa.core.text.times import show_day
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
@@ -74,7 +75,9 @@ def _as_lines(usage: DiskUsage) -> list[str]:
     if usage.total.snapshots:
         lines.append(f"Forgetting all snapshots would free {show_size(usage.total.snapshots)}, and the copies of that.")
     if usage.removed_until:
-        lines.append(f"Removed files take {show_size(usage.removed)} here until {usage.removed_until:%Y-%m-%d}.")
+        lines.append(
+            f"Removed files take {show_size(usage.removed)} here until {show_day(usage.removed_until.timestamp())}."
+        )
     if usage.bin_days and usage.kept_by:
         lines.append(
             f"On other computers, the space of removed files is freed after {count_of(usage.bin_days, 'day')} or more."

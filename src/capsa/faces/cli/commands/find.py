@@ -7,7 +7,11 @@ from typing import Final
 
 from capsa.api.search.find import FindArguments, FoundFile, find_files
 from capsa.core.text.quantities import show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    MOMENT_WIDTH,
+    show_day,
+    show_moment,
+)
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen
@@ -34,7 +38,6 @@ _STATES: Final = {
     "gone": "  (removed permanently)",
     "unknown": "  (removed; a computer that may have it did not answer)",
 }
-_TIME_WIDTH: Final = 20
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -76,15 +79,15 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 def _as_text(found: FoundFile, *, in_snapshot: bool) -> str:
     size = show_size(found.size) if found.kind == "file" else found.kind
-    modified = "" if found.mtime is None else rfc3339(found.mtime.timestamp())
+    modified = "" if found.mtime is None else show_moment(found.mtime.timestamp())
     state = _STATES[found.state]
     if found.snapshot is not None and in_snapshot:  # an imported file was never removed
         state = f"  (in snapshot {found.snapshot!r})"
     elif found.snapshot is not None:
         state = f"  (removed, in snapshot {found.snapshot!r})"
     elif found.until is not None:
-        state = f"  (removed, in the bin until {found.until.date()})"
-    return f"{size:>9}  {modified:{_TIME_WIDTH}}  {found.key}{state}"
+        state = f"  (removed, in the bin until {show_day(found.until.timestamp())})"
+    return f"{size:>9}  {modified:>{MOMENT_WIDTH}}  {found.key}{state}"
 
 
 def _as_json(found: FoundFile) -> Json:

@@ -10,6 +10,7 @@ from capsa.api.results import Version, VersionCopies, copies_of
 from capsa.core.files.names import spellings
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_size
+from capsa.core.text.times import MOMENT_WIDTH
 from capsa.faces.cli.commands.snapshots import names_of_devices
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Json, Screen, one_line
@@ -67,7 +68,7 @@ def _as_text(version: Version, copies: VersionCopies) -> str:
         f"{version.number:4}",
         version.id[:ID_SHOWN],
         f"{show_size(version.file.size):>9}",
-        show_mtime(copies.version),
+        show_mtime(copies.version).rjust(MOMENT_WIDTH),
         show_version_copies(copies),
     )
     retained = f"  retained until {show_retention(copies.version)}" if version.file.retain_until else ""

@@ -12,6 +12,7 @@ from capsa.core.files.caps import looks_like_cap, parse_cap
 from capsa.core.files.names import nothing_under, prefix_spellings, usual
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of
+from capsa.core.text.times import MOMENT_WIDTH
 from capsa.errors import UsageError
 from capsa.faces.cli.conflicts import warn_of_conflicts
 from capsa.faces.cli.inputs import read_text
@@ -82,7 +83,9 @@ async def main(options: Namespace, screen: Screen) -> None:
                     screen.document(file_as_json(version, copies))
                     continue
                 target = "" if version.kind is Kind.FILE else await show_target(context, version)
-                screen.result(f"{show_size_of(version):>9}  {show_mtime(version)}  {version.key}{target}")
+                screen.result(
+                    f"{show_size_of(version):>9}  {show_mtime(version):>{MOMENT_WIDTH}}  {version.key}{target}"
+                )
         if not found and (prefix := await spell_prefix(view, asked)):
             nothing = nothing_under(prefix)
             context.link.gaps.explain(nothing, with_silent=False)  # every listing ends with their names

@@ -11,7 +11,10 @@ from msgspec.structs import asdict
 
 from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, ask_members
 from capsa.core.ids import format_id
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    rfc3339,
+    show_day,
+)
 from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.drawing.cells import cells, left
 from capsa.faces.cli.drawing.terminal import columns_of
@@ -63,10 +66,11 @@ def _rows(members: Sequence[Member], here: str, now: float) -> Iterator[tuple[st
         remark = "revoked" if member.revoked else ""
         if not depth and member.inviter is not None:
             remark = remark or "inviter revoked"
-        yield "  " * depth + (safe_line(member.name) or "-"), member.owner, f"since {member.since:%Y-%m-%d}  {remark}"
+        since = show_day(member.since.timestamp())
+        yield "  " * depth + (safe_line(member.name) or "-"), member.owner, f"since {since}  {remark}"
         for device in member.devices:
             name = f"{'  ' * depth}  - {safe_line(device.name) or '-'}{' (here)' if device.node == here else ''}"
-            yield name, device.node, f"since {device.since:%Y-%m-%d}  {_seen(device, now)}"
+            yield name, device.node, f"since {show_day(device.since.timestamp())}  {_seen(device, now)}"
 
 
 def _seen(device: MemberDevice, now: float) -> str:

@@ -12,7 +12,10 @@ from capsa.api.members.network import ask_peers
 from capsa.api.results import Peer
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_age, show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    rfc3339,
+    show_return_day,
+)
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, and_more, safe_line
@@ -60,7 +63,7 @@ def peer_lines(peers: Sequence[Peer], here: str, now: float, width: int) -> list
 
 def _seen(peer: Peer, now: float) -> str:
     if peer.away_until:
-        return f"away until {peer.away_until:%Y-%m-%d}"
+        return f"away until {show_return_day(peer.away_until.timestamp())}"
     return show_seen(peer.seen, now)
 
 

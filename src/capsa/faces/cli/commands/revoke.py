@@ -14,7 +14,9 @@ from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.members.rotation import Rotation
 from capsa.core.text.quantities import count_of, show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    show_moment,
+)
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.members import member_as_json
 from capsa.faces.cli.commands.rotate import show_nodes
@@ -148,7 +150,7 @@ def explain(found: Revocation, *, now: bool = False) -> str:
 
 def _of_device(found: Revocation) -> list[str]:
     [device] = found.devices or (None,)
-    seen = f", last seen {rfc3339(device.seen.timestamp())}" if device is not None and device.seen else ""
+    seen = f", last seen {show_moment(device.seen.timestamp())}" if device is not None and device.seen else ""
     return [
         f"Your computer {_called(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. You "
         "remain a member, and files that you stored from it stay yours.",

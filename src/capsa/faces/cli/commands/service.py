@@ -9,7 +9,10 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import stop_node
 from capsa.api.node_runner import completed
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import (
+    rfc3339,
+    show_moment,
+)
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands import up
 from capsa.faces.cli.homes import home_root
@@ -115,7 +118,8 @@ def _show(root: Path, options: Namespace, screen: Screen) -> None:
     state = manager.state()
     since = None if state.since is None else rfc3339(state.since)
     screen.document({"installed": True, "running": state.running, "since": since, "file": str(manager.file)})
-    runs = f"The service runs{f' since {since}' if since else ''}." if state.running else "The service does not run."
+    started = "" if state.since is None else f" since {show_moment(state.since)}"
+    runs = f"The service runs{started}." if state.running else "The service does not run."
     screen.result(f"{runs} Its log: {manager.log}")
 
 

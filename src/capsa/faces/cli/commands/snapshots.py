@@ -17,6 +17,7 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots import selector
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, join, show_size
+from capsa.core.text.times import MOMENT_WIDTH
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.start import at_home
@@ -103,7 +104,7 @@ def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
     """Return a snapshot in one line; `names` are those of devices."""
     columns = (
         snapshot.id[: selector.ID_SHOWN],
-        f"{show_moment(snapshot.created.timestamp()):>24}",
+        f"{show_moment(snapshot.created.timestamp()):>{MOMENT_WIDTH}}",
         f"{count_of(snapshot.files, 'file'):>13}",
         f"{show_size(snapshot.size):>8}",
         one_line(names.get(snapshot.device) or snapshot.device[:ID_SHOWN]),
