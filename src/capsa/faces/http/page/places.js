@@ -3,11 +3,13 @@
 import { call } from "./api.js";
 import { chooseLocal, localName } from "./chooser.js";
 import { button, field, h } from "./dom.js";
+import { list, size } from "./words.js";
 
 const isBucket = (place) => /^\s*s3:\/\//i.test(place);
 
 // Return an `element` with the fields, and `read()`, which gives their values as the routes of targets take them.
-export function placeFields(note) {
+// Read-only disks are offered unless the place `isWritten`.
+export function placeFields(note, { isWritten = false } = {}) {
   const input = h("input", { id: "place", required: true, spellcheck: "false", autocomplete: "off", autocapitalize: "none", "aria-describedby": "place-note", oninput: () => take(input.value) });
   const service = h("div", { hidden: true },
     field("endpoint", "Address of the bucket's service", { placeholder: "Amazon, if you leave it empty" }),
@@ -20,8 +22,18 @@ export function placeFields(note) {
     service.hidden = !isBucket(place);
   }
 
-  call("GET", "/local/disks").then((found) => disks.prepend(...found.disks.map((path) =>
-    button(localName(path), () => take(path), { picture: "disk", title: path }))), () => {}); // the path can be typed
+  function diskButton(disk) {
+    const space = disk.size === null ? "size unknown" : isWritten ? `${size(disk.free)} free of ${size(disk.size)}` : size(disk.size);
+    return button(h("span", {}, localName(disk.path), " ", h("small", { class: "quiet" }, space)), () => take(disk.path), { look: "disk", picture: "disk", title: disk.path });
+  }
+
+  function showDisks({ offered }) {
+    const unusable = offered.filter((disk) => isWritten && disk.read_only);
+    disks.prepend(...offered.filter((disk) => !unusable.includes(disk)).map(diskButton));
+    if (unusable.length) disks.after(h("p", { class: "note" }, `Read-only disks cannot be used: ${list(unusable.map(({ path }) => localName(path)))}.`));
+  }
+
+  call("GET", "/local/disks").then(showDisks, () => {}); // the path can be typed
   return {
     element: h("div", { class: "place" }, h("label", { for: "place", class: "asked" }, "Folder on the disk"), input, disks,
       h("p", { class: "note", id: "place-note" }, `${note} For cloud storage, type its S3 bucket as s3://BUCKET/PREFIX.`), service),

@@ -9,7 +9,7 @@ const TARGETS = "/local/targets";
 const RUNNING = { sync: "Updating", check: "Checking", remove: "Removing", import: "Importing" };
 
 export async function addTarget() {
-  const place = placeFields("Plug in a USB disk, or connect a network drive. Other files on it are not touched.");
+  const place = placeFields("Plug in a USB disk, or connect a network drive. Other files on it are not touched.", { isWritten: true });
   const added = await askForm("Add a disk or cloud storage", "Use it for backups", ({ name }) => call("POST", TARGETS, { ...place.read(), name }),
     h("p", {}, "Every folder that you back up is copied there, encrypted: now, and with every backup."),
     place.element, field("name", "Name (optional)", { placeholder: "By default, the name of the folder", maxlength: 60 }));

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api import AddedTarget, BucketArguments, Target
+from capsa.api.desktop.disks import OfferedDisk, offered_disks
 from capsa.api.desktop.local_folders import mounted_disks, typed_folder
 from capsa.api.schedule.targets import find_removable
 from capsa.api.targets.listing import ask_targets, named_target
@@ -72,15 +73,19 @@ class TargetJobList(Struct, frozen=True):
 
 
 class MountedDisks(Struct, frozen=True):
-    """The folders at which external disks are mounted."""
+    """The external disks of this computer."""
 
     disks: tuple[str, ...]
+    """All folders at which external disks are mounted."""
+    offered: tuple[OfferedDisk, ...]
+    """The disks that can hold a backup, with their sizes."""
 
 
 @routes.add("GET", "/api/v1/local/disks", local=True)
 async def get_disks(call: Call) -> MountedDisks:
     """List the external disks that are mounted."""
-    return MountedDisks(await asyncio.to_thread(mounted_disks))
+    paths = await asyncio.to_thread(mounted_disks)
+    return MountedDisks(paths, await asyncio.to_thread(offered_disks, paths))
 
 
 @routes.add("GET", _TARGETS, local=True)
