@@ -247,7 +247,7 @@ class OpenHome:
 
 
 async def unshown_kit_of(home: OpenHome) -> Kit:
-    """Return the kit for a frontend that compares typed words with it, and does not show it."""
+    """Return the kit without counting its words as shown: to check typed words, or until the user confirms them."""
     return await make_kit(home._open, home._unlock, to_print=False)
 
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import segno
 
 _STYLE: Final = """
-@page { margin: 12mm 16mm; }
+@page { margin: 10mm 16mm; }
 * { box-sizing: border-box; }
 html { background: #fff; color: #111; }
 body { font: 10pt/1.3 Georgia, "Times New Roman", serif; max-width: 190mm; margin: 0 auto; padding: 1em; }
@@ -24,7 +24,7 @@ table { border-collapse: collapse; }
 th, td { text-align: left; font-weight: normal; padding: 0 1em 0 0; vertical-align: baseline; }
 code, pre, .words, .facts td { font-family: "DejaVu Sans Mono", Menlo, Consolas, monospace; font-size: 9pt; }
 .facts td { font-size: 8pt; overflow-wrap: anywhere; }
-.words { width: 100%; font-size: 10.5pt; table-layout: fixed; break-inside: avoid; }
+.words { width: 100%; font-size: 10.5pt; margin-bottom: .6em; table-layout: fixed; break-inside: avoid; }
 .words td { border: 1px solid #bbb; padding: .2em .4em; white-space: nowrap; }
 .words small { display: inline-block; width: 1.2em; text-align: right; color: #555; }
 .card { display: grid; grid-template-columns: 62mm 1fr; gap: 5mm; break-inside: avoid; align-items: start; }
@@ -66,7 +66,7 @@ def text_code(text: str) -> segno.QRCode:
 def kit_page(kit: Kit, code: str) -> str:
     """Return the page; `code` is a picture of the card as an `svg` element.
 
-    The words stand far from the code, so that a photo of the code does not show them.
+    The words come first, because nothing can replace them. The code comes last, so that its photo does not show them.
     """
     facts = "".join(
         f"<tr><th>{noun}</th><td>{escape(' '.join(filter(None, fact)))}</td></tr>" for noun, *fact in kit.facts
@@ -86,6 +86,8 @@ def kit_page(kit: Kit, code: str) -> str:
 </head>
 <body>
 <h1>capsa recovery kit</h1>
+<h2>The recovery words</h2>
+<table class="words">{_rows(kit.words)}</table>
 <p>{escape(kit.introduction)}</p>
 <table class="facts">{facts}</table>
 <h2>If the computer is lost</h2>
@@ -100,8 +102,6 @@ def kit_page(kit: Kit, code: str) -> str:
 <pre tabindex="0">{SCHEME_CARD}:
 {lines}</pre>
 </div>
-<h2>The recovery words</h2>
-<table class="words">{_rows(kit.words)}</table>
 </body>
 </html>
 """

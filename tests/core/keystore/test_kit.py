@@ -127,9 +127,10 @@ def test_lines_that_are_left_out_or_swapped_are_told() -> None:
         parse_card(_typed([first, second, third]))
 
 
-def test_the_steps_come_first_and_begin_with_the_browser() -> None:
+def test_the_words_come_first_and_the_steps_begin_with_the_browser() -> None:
     for text in (TEXT, kit_page(KIT, "")):
-        places = [text.index(part) for part in ("capsa web", "I lost my computer", "recover --kit", "capsa-card:")]
+        steps = ("capsa web", "I lost my computer", "recover --from DISK", "recover --kit")
+        places = [text.index(part) for part in (f" {WORDS[-1]}", "If the computer of", *steps, "capsa-card:")]
         assert places == sorted(places)
 
 

@@ -28,22 +28,23 @@ _PRINTED_MAX: Final = len(SCHEME_CARD) + 1 + 28 * LINE_LENGTH
 """Characters of the card: one sheet has room for 28 lines."""
 
 INTRODUCTION: Final = (
-    "If the computer of {name} is lost, this page brings back all files stored with capsa, on a new computer. Anyone "
-    "who has this page can read all these files. Keep it where you keep your passport, and keep no copy on the "
+    "If the computer of {name} is lost, this kit brings back all files stored with capsa, on a new computer. Anyone "
+    "who has this kit can read all these files. Keep it where you keep your passport, and keep no copy on the "
     "computer."
 )
 LOST: Final = (
     ("Install capsa on the new computer, and open its web UI:", "capsa web"),
     (
-        'Choose "I lost my computer". Type the 24 words. Give the card: a photo of the QR code, or the numbered lines. '
-        "An invite or a card from any member does as well, and so does your backup disk.",
+        'Choose "I lost my computer", and type the 24 words. Then choose your backup disk, or give the contact card '
+        "below: a photo of the QR code, or the numbered lines. Any member's card or invite works, too.",
         "",
     ),
     ('Say which computer was lost, then choose "Restore my folders".', ""),
 )
 """The steps after the loss of a computer: an explanation, and the command for it."""
 AT_A_TERMINAL: Final = (
-    ("capsa recover --kit FILE", "FILE has the words and the card; then delete it"),
+    ("capsa recover --from DISK", "with your backup disk; it asks for the words"),
+    ("capsa recover --kit FILE", "or from members; FILE has words and card: delete it"),
     ("capsa resume", "lists your backed-up folders, to restore them"),
     ("capsa get -r . -o WHERE", "fetches all your files"),
     ("capsa up", "keeps the new node running"),
@@ -105,10 +106,10 @@ def format_kit(kit: Kit, code: str) -> str:
     """Return the kit as text of at most `WIDTH` columns; `code` is a picture of the card, of any height."""
     sections = [
         "CAPSA RECOVERY KIT\n" + "=" * 18,
+        "THE RECOVERY WORDS, 24 in all, to be read line by line\n\n" + _show_words(kit.words),
         textwrap.fill(kit.introduction, WIDTH),
         "\n".join(f"{_INDENT}{noun:8} {' '.join(filter(None, fact))}" for noun, *fact in kit.facts),
         "IF THE COMPUTER IS LOST\n\n" + _show_steps(),
-        "THE RECOVERY WORDS, 24 in all, to be read line by line\n\n" + _show_words(kit.words),
         "THE CONTACT CARD, as lines to type and as a QR code\n\n" + _show_card(kit),
         code.rstrip("\n"),
         textwrap.fill(AFTERWORD, WIDTH),

@@ -8,6 +8,7 @@ import re
 import pytest
 
 import capsa
+from capsa.api.home.folder import NOT_SHOWN, WORDS_FILE
 from capsa.api.home.settings import read_settings
 from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.service.homes import service_of
@@ -16,6 +17,16 @@ from tests.faces.cli.commands.service_managers import managers  # noqa: F401 - a
 from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.steady
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("showing", [("GET", "/kit"), ("POST", "/kit/confirm")])
+def test_a_preview_of_the_kit_does_not_count_as_showing_the_words(site: Site, showing: tuple[str, str]) -> None:
+    (site.home / WORDS_FILE).write_bytes(NOT_SHOWN)
+    assert site.call("GET", "/kit?preview=true").status == 200
+    assert not site.call("GET", "/to-do").json["words_shown"]
+    site.call(*showing)
+    assert site.call("GET", "/to-do").json["words_shown"]
 
 
 def test_the_recovery_words_are_printed_and_tried_once(site: Site) -> None:

@@ -16,7 +16,6 @@ from capsa.api.keystore.kit import make_kit
 from capsa.core.ids import format_id
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card
-from capsa.faces.cli.commands.card import note_loneliness
 from capsa.faces.cli.commands.init import note_printed
 from capsa.faces.cli.drawing.codes import code_rows
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
@@ -61,7 +60,11 @@ async def main(options: Namespace, screen: Screen) -> None:
     unlocker = CommandUnlocker(options)
     async with at_home(options) as context:
         made = await make_kit(context, unlocker)
-    note_loneliness(made.card, screen)
+    if not made.card.members:
+        screen.note(
+            "This kit recovers your files from a backup disk. It has no addresses of other computers, "
+            "so print a new kit if you keep copies at friends later."
+        )
     if path is None:
         _show(made, form, screen)
         note_printed(context.home.root)

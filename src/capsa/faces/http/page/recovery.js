@@ -1,18 +1,32 @@
-// The recovery words: printed, and tried once.
+// The recovery kit: shown, printed and confirmed, and its words tested once.
 
 import { call } from "./api.js";
-import { button, h, openDialog } from "./dom.js";
+import { button, doing, h, openDialog } from "./dom.js";
 
 const WORDS = 24;
 const ASKED = 3;
 
-// Show the page with the words, and print it.
+// Show the recovery kit. Its words count as shown only when the person confirms them: a browser does not tell whether
+// a page was really printed.
 export async function printKit() {
   await call("GET", "/keys").then(({ unlocked }) => unlocked || call("GET", "/files?limit=1")); // asks for the passphrase
-  const frame = h("iframe", { src: "/api/v1/kit", title: "The recovery page" });
-  const dialog = openDialog("Your recovery page", h("p", {}, "If this computer is lost, this page brings everything back. Print it, and keep it where you keep your passport. Anyone who has it can read your files."),
-    frame, h("footer", {}, button("Close", () => dialog.close()), button("Print", () => frame.contentWindow.print(), { look: "primary" })));
+  const frame = h("iframe", { src: "/api/v1/kit?preview=true", title: "The recovery kit", onload: checkLoaded });
+  const wrong = h("p", { class: "wrong", role: "alert" });
+  const print = button("Print", () => frame.contentWindow.print(), { look: "primary", disabled: true });
+  const confirm = button("I have the words on paper", doing(async () => {
+    await call("POST", "/kit/confirm");
+    dialog.close();
+  }), { picture: "check", disabled: true });
+  const dialog = openDialog("Your recovery kit",
+    h("p", {}, "Print this kit, or write down its 24 words in order. Without them, you cannot recover your files if this computer is lost."),
+    frame, wrong, h("footer", {}, button("Not now", () => dialog.close(), { look: "plain" }), print, confirm));
   dialog.classList.add("kit");
+
+  function checkLoaded() {
+    const hasWords = frame.contentDocument?.querySelectorAll(".words td").length === WORDS;
+    print.disabled = confirm.disabled = frame.hidden = !hasWords;
+    wrong.textContent = hasWords ? "" : "The recovery kit could not be loaded. Close this dialog, and try again.";
+  }
 }
 
 // Ask for some of the words; `done` is called when they are right.
@@ -35,7 +49,7 @@ export function tryWords(done) {
     }
   }
 
-  const dialog = openDialog("Test recovery", h("p", {}, "Take the printed page, and type these of its 24 words. Then you know that it works."),
+  const dialog = openDialog("Test recovery", h("p", {}, "Take your recovery kit, and type these three of its 24 words."),
     h("form", { class: "words", onsubmit: check },
       fields.map((field) => h("div", {}, h("label", { for: field.id }, `Word ${field.dataset.place}`), field)),
       wrong, h("footer", { class: "actions" }, h("button", { class: "primary" }, "Check"))));

@@ -86,7 +86,7 @@ const computer = ({ name, passphrase, place }) => group("This computer",
   passphrase && (place ? row("Keys for backups", `capsa unlocks them automatically, using ${place === "file" ? "a file" : "the keychain"}.`, act("Do not allow", () => call("DELETE", "/settings/unattended")))
     : row("Keys for backups", "Backups will stop when your keys lock.", act("Let capsa unlock them …", allowUnattended))),
   row("Phone", "Open this page on a phone in the house.", act("Connect a phone", letPhoneIn)),
-  row("First steps", "Your recovery words, and starting with this computer.", h("a", { class: "button", href: "#/welcome/", "aria-label": "Open the first steps" }, "Open")));
+  row("First steps", "Print your recovery kit, or have capsa start with this computer.", h("a", { class: "button", href: "#/welcome/", "aria-label": "Open the first steps" }, "Open")));
 
 // Suggest more copies in `place` whenever more computers could keep them, until the person answers.
 export function suggestCopies(place) {

@@ -15,7 +15,7 @@ from starlette.responses import HTMLResponse, Response
 from capsa.advice import advise
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
-from capsa.api.keystore.kit import are_words_of, note_tried, tried_at
+from capsa.api.keystore.kit import are_words_of, note_tried, tried_at, were_words_shown
 from capsa.api.open_home import unshown_kit_of
 from capsa.api.runtime import SystemClock
 from capsa.api.web.endpoint import link_of
@@ -36,15 +36,25 @@ routes = Routes()
 
 
 class ToDo(Struct, frozen=True):
-    """When the owner has shown to have the recovery words. `starts_alone`: the node starts with the computer.
-
-    `can_start_alone` says whether this computer can do that. A `local` browser may reach its folders.
-    """
+    """The state of the first steps on this computer."""
 
     words_tried: datetime | None
+    """When the owner last typed recovery words correctly."""
     starts_alone: bool
+    """Whether the node starts with the computer."""
     can_start_alone: bool
+    """Whether the service that starts the node can be installed."""
     local: bool
+    """Whether this browser may reach the computer's folders."""
+    words_shown: bool
+    """Whether the recovery words count as shown."""
+
+
+class KitOptions(Struct, frozen=True):
+    """How the recovery kit is requested."""
+
+    preview: bool = False
+    """If true, the recovery words do not count as shown until the kit is confirmed."""
 
 
 class TypedWords(Confidential, frozen=True):
@@ -82,14 +92,21 @@ async def get_to_do(call: Call) -> ToDo:
     """Tell what is left to do in a new home."""
     root = call.root
     installed, possible = await asyncio.to_thread(lambda: (installed_service(root) is not None, can_be_installed(root)))
-    return ToDo(tried_at(root), installed, possible, call.is_local)
+    return ToDo(tried_at(root), installed, possible, call.is_local, bool(were_words_shown(root)))
 
 
 @routes.add("GET", "/api/v1/kit", gives="text/html")
-async def get_kit(call: Call) -> Response:
+async def get_kit(call: Call, query: KitOptions) -> Response:
     """Return the recovery kit, a page to print."""
     headers = {"cache-control": "no-store", "content-security-policy": _KIT_POLICY}
-    return HTMLResponse(await asyncio.to_thread(draw_kit, await call.client.kit()), headers=headers)
+    kit = await (unshown_kit_of(call.client) if query.preview else call.client.kit())
+    return HTMLResponse(await asyncio.to_thread(draw_kit, kit), headers=headers)
+
+
+@routes.add("POST", "/api/v1/kit/confirm")
+async def confirm_kit(call: Call) -> None:
+    """Record that the owner has printed the recovery kit, or has written down its words."""
+    await call.client.kit()  # this also records the contact card that drills try
 
 
 @routes.add("POST", "/api/v1/kit/try")
@@ -130,7 +147,8 @@ async def start_alone(call: Call, body: ThisNode) -> ToDo:
         await asyncio.to_thread(_install, root)
     except OSError as error:
         raise from_os_error(error, "The service cannot be installed") from None
-    return ToDo(tried_at(root), starts_alone=True, can_start_alone=True, local=call.is_local)
+    shown = bool(were_words_shown(root))
+    return ToDo(tried_at(root), starts_alone=True, can_start_alone=True, local=call.is_local, words_shown=shown)
 
 
 class PhoneLink(Struct, frozen=True):
