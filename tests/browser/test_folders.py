@@ -74,6 +74,8 @@ def test_a_folder_is_renamed_moved_shared_removed_and_taken_back(site, open_page
     assert downloaded(page, f"Download {MARKUP}.zip")[1].keys() == {f"{MARKUP}/a", f"{MARKUP}/day/b"}
     press(page, "Close", "Actions for this folder", "Remove", "Remove")
     expect(page.get_by_role("heading", name="old")).to_be_visible()
+    if options:
+        press(page, "More")
     page.get_by_role("link", name="Removed").click()
     expect(page.get_by_role("main").get_by_role("listitem")).to_contain_text(["2 files"])
     check_accessible(page)

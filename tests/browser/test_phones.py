@@ -29,6 +29,7 @@ def test_a_phone_stores_its_photos(tmp_path: Path, playwright: Playwright) -> No
                 assert told["url"].startswith("https://192.168.1.2:4749/")
                 assert _fingerprint(ann.folder / "home").startswith(told["fingerprint"])
                 small.goto(told["url"])
+                small.get_by_role("button", name="More", exact=True).click()
                 small.get_by_role("link", name="First steps").click()
                 small.get_by_label("A photo").set_input_files(
                     {"name": "sea.jpg", "mimeType": "image/jpeg", "buffer": b"sea"}

@@ -2,7 +2,7 @@
 
 import * as backups from "./backups.js";
 import { takeDrops } from "./choosing.js";
-import { h } from "./dom.js";
+import { button, h, openDialog } from "./dom.js";
 import * as files from "./files.js";
 import { showHealth } from "./health.js";
 import * as homecoming from "./homecoming.js";
@@ -21,14 +21,23 @@ import * as welcome from "./welcome.js";
 // is a `part` of another is not named there.
 const VIEWS = { files, past, shared, backups, removed, network, settings, welcome, homecoming };
 
+// A phone has space for five tabs, so it lists these views under "More".
+const UNDER_MORE = [removed, settings, welcome, homecoming];
+const morePages = h("nav", { class: "more-pages", "aria-label": "More pages", onclick: () => morePages.closest("dialog").close() });
+
 let end = () => {};
 let view = files;
 
+const listedViews = () => Object.entries(VIEWS).filter(([, one]) => !one.part && (!one.hidden || one === view));
+
+const linkTo = ([key, one]) => h("a", {
+  href: `#/${key}/`, class: UNDER_MORE.includes(one) ? "under-more" : null, "aria-current": one === view ? "page" : key === view.part ? "true" : null,
+}, icon(one.icon ?? key), h("span", {}, one.title));
+
 function showNavigation() {
-  document.querySelector("nav").replaceChildren(
-    ...Object.entries(VIEWS).filter(([, one]) => !one.part && (!one.hidden || one === view)).map(([key, one]) =>
-      h("a", { href: `#/${key}/`, "aria-current": one === view ? "page" : key === view.part ? "true" : null }, icon(one.icon ?? key), h("span", {}, one.title))),
-  );
+  morePages.replaceChildren(...listedViews().filter(([, one]) => UNDER_MORE.includes(one)).map(linkTo));
+  document.querySelector("nav").replaceChildren(...listedViews().map(linkTo),
+    button("More", () => openDialog("More", morePages), { picture: "more", "aria-haspopup": "dialog", "aria-current": UNDER_MORE.includes(view) ? "true" : null }));
 }
 
 function find() {
