@@ -85,7 +85,7 @@ def test_slips_are_named_and_no_secret_stays_in_the_browser(ann: Site, page: Pag
     with page.expect_request("**/first-steps/recovery"):
         page.get_by_role("button", name="Find my files").click()
     page.reload()  # the answer, which logs the browser in, is lost
-    expect(page.get_by_text("You have them, and tried them.")).to_be_visible(timeout=START_MS)
+    expect(page.get_by_text("You have tested your recovery words.")).to_be_visible(timeout=START_MS)
     page.get_by_role("link", name="Go to your files").click()
     expect(page.get_by_text("note.txt")).to_be_visible()
     assert not [url for url in urls if "horse" in url or {*kit.words[:3]} <= {*re.findall("[a-z]+", url.lower())}]
@@ -104,7 +104,7 @@ def test_a_member_who_joins_again_is_asked_and_led_back(tmp_path: Path, ann: Sit
     expect(page.get_by_label(CARD)).to_have_value(invite)
     page.get_by_label(WORDS).fill(" ".join(kit.words))
     page.get_by_role("button", name="Find my files").click()
-    expect(page.get_by_text("You have them, and tried them.")).to_be_visible(timeout=START_MS)
+    expect(page.get_by_text("You have tested your recovery words.")).to_be_visible(timeout=START_MS)
     assert capsa.join(invite, tmp_path / "cleo", name="Cleo").admitted
 
 

@@ -43,7 +43,7 @@ def test_who_joins_in_the_browser_sees_green_after_lowering_the_copies_and_seein
     page.get_by_label("The invite").fill(ann.call("POST", "/invites", {}).json["invite"])
     page.get_by_label("Your name").fill("Ben")
     press(page, "Join")
-    page.get_by_text("Ann is here.").wait_for()
+    page.get_by_text("Ann is online.").wait_for()
     page.get_by_label("A photo").set_input_files({"name": "us.jpg", "mimeType": "image/jpeg", "buffer": b"us"})
     health = page.locator(".health")
     expect(health).to_contain_text("lacks copies until 2 more computers join", timeout=PATIENCE_MS)
@@ -67,7 +67,7 @@ def test_who_joins_in_the_browser_sees_green_after_lowering_the_copies_and_seein
     page.keyboard.press("Escape")
     press(page, "Show and print")
     page.frame_locator("iframe").locator(".words").wait_for()
-    press(page, "Close")
+    press(page, "I have the words on paper")
     expect(health).to_have_text("Your file is safe at Ann's.", timeout=PATIENCE_MS)
     expect(health).to_have_attribute("data-safety", "safe")
 

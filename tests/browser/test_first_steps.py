@@ -80,7 +80,7 @@ def _finish(page: Page) -> None:
     for field in fields.all():
         field.fill(words[int(field.get_attribute("data-place") or 0) - 1])
     page.get_by_role("button", name="Check").click()
-    expect(page.get_by_text("You have them, and tried them.")).to_be_visible()
+    expect(page.get_by_text("You have tested your recovery words.")).to_be_visible()
 
 
 def test_a_silent_network_is_explained_and_joined_later(tmp_path: Path, browser: Browser) -> None:
@@ -102,6 +102,7 @@ def test_a_silent_network_is_explained_and_joined_later(tmp_path: Path, browser:
         page.get_by_text("Protect it with a passphrase").click()
         page.get_by_label("Passphrase").fill("correct horse")
         page.get_by_role("button", name="Join").click()
+        page.get_by_role("button", name="Join without asking").click()
         expect(page.get_by_text("waiting to be admitted")).to_be_visible(timeout=START_MS)
         assert site.event()["event"] == "ready"
         capsa.Client(tmp_path / "ben").lock()

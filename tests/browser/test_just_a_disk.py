@@ -75,7 +75,7 @@ def back_up(page, disk):
     expect(page.get_by_text("Invite somebody")).to_be_hidden()
     press(page, "Show and print")
     kit = page.frame_locator("iframe").locator(".words").inner_text()
-    press(page, "Close")
+    press(page, "I have the words on paper")
 
     page.get_by_role("link", name="Backups", exact=True).click()
     see(page, "Last stored")

@@ -128,6 +128,9 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
 def test_an_invite_of_the_page_lets_a_person_in(network: Network, open_page: Any, tmp_path: Path) -> None:
     page = open_page("#/network/")
     page.get_by_role("button", name="Invite a person").click()
+    page.get_by_label("No, or do not change my router").check()
+    page.get_by_role("button", name="Make the invite").click()
+    expect(page.get_by_text("This invite's address works only on this computer")).to_be_visible()
     dialog = page.get_by_role("dialog", name="Invite a person")
     expect(dialog.get_by_role("img", name="The invite as a code to scan")).to_be_visible()
     check_accessible(page)

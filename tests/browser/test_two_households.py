@@ -56,6 +56,43 @@ def test_they_back_up_share_an_album_and_outlive_a_computer(tmp_path, playwright
         assert ann.errors == ben.errors == []
 
 
+def test_somebody_who_began_with_a_disk_is_asked_about_the_router_and_invites_with_its_address(tmp_path, playwright):
+    with internet(tmp_path) as world, ExitStack() as stack:
+        house = world.house(["upnp"])
+        ann = Person(stack, playwright, house.computer("ann"))
+        ben = Person(stack, playwright, world.house(["pcp"]).computer("ben"))
+        ann.begin_with_a_disk()
+        assert not house.forwarded()
+        invite = ann.invite("Yes, ask my router")
+        assert ann.page.locator(".reach").count() == 0
+        ben.join_with_defaults(invite)
+        ben.sees("Ann is online.")
+        assert ann.errors == ben.errors == []
+
+
+def test_an_invite_with_a_local_address_warns_both_sides_and_the_friends_router_helps(tmp_path, playwright):
+    with internet(tmp_path) as world, ExitStack() as stack:
+        anns_house, bens_house = world.house(["upnp"]), world.house(["pcp"])
+        ann = Person(stack, playwright, anns_house.computer("ann"))
+        ben = Person(stack, playwright, bens_house.computer("ben"))
+        ann.begin_with_a_disk()
+        invite = ann.invite("No, or do not change my router")
+        ann.sees("works only in your local network", picture="invite-warning")
+        ben.join_with_defaults(invite)
+        ben.sees("May capsa ask your router", picture="join-question")
+        press(ben.page, "Ask my router, and join", "Contact card")
+        card = ben.page.get_by_label("The contact card", exact=True).input_value()
+        press(ben.page, "Close")
+        press(ann.page, "Close")
+        ann.goes("Network")
+        press(ann.page, "Reconnect a member")
+        ann.page.get_by_label("Their contact card").fill(card)
+        press(ann.page, "Connect")
+        ben.sees("Ann is online.")
+        assert not anns_house.forwarded()
+        assert ann.errors == ben.errors == []
+
+
 class Person:
     """Types `capsa web`. What is seen is checked by axe, and left as screenshots in the test's folder."""
 
@@ -102,12 +139,29 @@ class Person:
         self.sees("It lets one person join", picture="first-steps")
         return self.page.get_by_label("The invite", exact=True).input_value()
 
+    def begin_with_a_disk(self):
+        self.page.get_by_role("button", name="Just me, with a disk").click()
+        self.page.get_by_label("Your name").fill("Ann")
+        press(self.page, "Continue", "Invite a person")
+        self.sees("Does the person live in another household?", picture="invite-question")
+
+    def invite(self, answer):
+        self.page.get_by_label(answer).check()
+        press(self.page, "Make the invite")
+        return self.page.get_by_label("Or copy only the invite").input_value()
+
+    def join_with_defaults(self, invite):
+        self.page.get_by_role("button", name="I was invited").click()
+        self.page.get_by_label("The invite").fill(invite)
+        self.page.get_by_label("Your name").fill("Ben")
+        press(self.page, "Join")
+
     def join(self, invite):
         self.page.get_by_role("button", name="I was invited").click()
         self.answer({"The invite": invite, "Your name": "Ben"})
         self.sees("Connected to the network that Ann founded.")
         press(self.page, "Join")
-        self.sees("Ann is here.")
+        self.sees("Ann is online.")
         self.goes("Settings")
         self.page.locator(".settings .good").wait_for()
         self.sees("Up to 2.0 GB", picture="settings")

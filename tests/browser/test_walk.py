@@ -42,7 +42,7 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
         _join(ben, "Ben", ann.get_by_label("The invite", exact=True).input_value())
         ann.get_by_role("button", name="Show and print").click()
         ann.frame_locator("iframe").locator(".words").wait_for()
-        ann.get_by_role("button", name="Close", exact=True).last.click()
+        ann.get_by_role("button", name="I have the words on paper").click()
         ann.get_by_label("A photo").set_input_files({"name": "us.jpg", "mimeType": "image/jpeg", "buffer": b"us"})
         health = ann.locator(".health")
         expect(health).to_contain_text("until another computer joins. Invite a person", timeout=START_MS)

@@ -488,6 +488,8 @@ class Invitation(Struct, frozen=True):
 
     invite: str
     expires: datetime
+    warning: str = ""
+    """Why a computer in another household may be unable to connect with the invite; empty if no reason is known."""
 
     def __repr__(self) -> str:
         return f"Invitation(expires={self.expires!r})"

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import ipaddress
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
-from urllib.parse import urlsplit
 
 from msgspec import Struct
 
 from capsa.api.home.create import read_invite
 from capsa.api.members.guest import ask_as_guest, direct_addresses
+from capsa.api.members.reach import widest_reach
 from capsa.api.results import moment_if
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.core.keys import DeviceKey, OwnerKeys
@@ -91,31 +90,24 @@ def _guest(invite: Invite) -> GuestIdentity:
 def explain_silence(name: str, addresses: Sequence[str]) -> tuple[str, str]:
     """Return why no member answers at these addresses, and what to do, for people who know no addresses."""
     way = (
-        f"From another house, {name} lets capsa ask the router, under Settings, and sends a new invite. If that router "
-        "refuses, join all the same, and let capsa ask yours."
+        f"If you live in another household, ask {name} to choose “Ask the router” under Settings in capsa's web UI, "
+        "and to send you a new invite."
     )
-    if not addresses:
+    reach = widest_reach(addresses)
+    if reach in ("nowhere", "computer"):
         return (
             "The computers of this network cannot be reached from outside.",
-            f"Ask {name} to let theirs accept connections. {way}",
+            f"Ask {name} to run capsa, and to let it accept connections. {way}",
         )
-    if not any(map(_is_public, addresses)):
+    if reach == "local":
         return (
-            f"The computer of {name} can only be reached from its own house, and it does not answer from here.",
-            f"In the same house, check that it is on, and that both use the same network. {way}",
+            f"The computer of {name} can only be reached from its own local network, and it does not answer from here.",
+            f"In the same household, check that it is on, and that both use the same network. {way}",
         )
     return (
         f"The computer of {name} does not answer.",
-        f"Ask {name} whether it is on and capsa runs there. If it is, a router in between lets nothing in. {way}",
+        f"Ask {name} whether it is on and capsa runs there. If it is, a router blocks the connection. {way}",
     )
-
-
-def _is_public(address: str) -> bool:
-    host = urlsplit(address).hostname or ""
-    try:
-        return ipaddress.ip_address(host).is_global
-    except ValueError:  # a name
-        return not host.endswith((".local", "localhost"))
 
 
 async def _any_answers(addresses: Sequence[str]) -> bool:

@@ -12,6 +12,7 @@ from capsa.advice import advise
 from capsa.api.home import node_status
 from capsa.api.home.addresses import is_private
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.reach import INVITE_WARNINGS, Reach, widest_reach
 from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
 from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
@@ -80,8 +81,8 @@ async def dial_contacts(connection: HomeConnection, contacts: Iterable[Contact])
     return list((await connection.link.ask(DialContacts(lines), ContactsDialled)).reached)
 
 
-async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, ContactCard]:
-    """Sign an invite for one person, and return it with the card that it holds; `RefusedError` for a non-member."""
+async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, Reach]:
+    """Sign an invite for one person, and say from where it can be used; `RefusedError` for a non-member."""
     if not connection.facts.admitted:
         raise RefusedError(
             "This computer is not a member yet, so it cannot invite.",
@@ -96,7 +97,9 @@ async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitat
         created=now,
         expires=now + seconds,
     )
-    return Invitation(format_invite(Invite(card, grant, one_time)), moment(now + seconds)), card
+    reach = widest_reach(address for member in card.members for address in member.addresses)
+    text = format_invite(Invite(card, grant, one_time))
+    return Invitation(text, moment(now + seconds), INVITE_WARNINGS[reach]), reach
 
 
 class Absence(Struct, frozen=True):

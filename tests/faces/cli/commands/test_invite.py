@@ -1,4 +1,4 @@
-"""`invite`: it holds for as long as was asked."""
+"""`invite`: it holds for as long as was asked, and says what keeps a friend from using it."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from datetime import datetime
 import pytest
 
 from capsa.core.members.cards import parse_invite
+from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import Capsa
 
 
@@ -16,3 +17,29 @@ def test_an_invite_ends_when_it_was_asked_to_and_as_it_says(alone: Capsa, option
     grant = parse_invite(told["invite"]).grant
     assert (code, grant.expires) == (0, grant.created + seconds)
     assert datetime.fromisoformat(told["expires"]).timestamp() == grant.expires
+
+
+def test_without_a_node_both_people_learn_how_to_connect(alone, tmp_path, capsys):
+    code, [told] = alone("invite")
+    assert code == 0 and "contains no address" in told["warning"]
+    assert told["warning"] in alone.stderr and "'capsa up --map-port on'" in alone.stderr
+    ben = Capsa(tmp_path / "ben", capsys)
+    ben("join", told["invite"], "--name", "Ben", "--no-passphrase")
+    assert "'capsa up --map-port on'" in ben.stderr
+
+
+def test_an_owner_who_wants_no_remote_copies_learns_how_to_get_them(tmp_path, capsys):
+    ann = Capsa(tmp_path / "ann", capsys)
+    ann("init", "--copies", "0", "--no-passphrase")
+    ann("invite")
+    assert "'capsa copies 1'" in ann.stderr
+    assert ann("copies", "1")[0] == 0
+    ann("invite")
+    assert "capsa copies" not in ann.stderr
+
+
+@pytest.mark.full
+def test_a_node_that_listens_on_loopback_is_told_to_listen_everywhere(alone):
+    with NodeProcess.started(alone.home, "--listen", "tcp://127.0.0.1:0", "--http", "off"):
+        alone("invite")
+    assert "works only on this computer" in alone.stderr and "'capsa up --listen 0.0.0.0'" in alone.stderr

@@ -5,8 +5,9 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.members.network import make_contact_card
-from capsa.core.members.cards import ContactCard, format_card
+from capsa.core.members.cards import format_card
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
@@ -25,12 +26,8 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Print the network's contact card."""
     async with at_home(options) as context:
         card = await make_contact_card(context)
-    note_loneliness(card, screen)
+    if not card.members:
+        hint = advise("This card contains no address yet. Start the node with `capsa up`, and then make a new card.")
+        screen.note(hint.text)
     screen.document({"card": format_card(card)})
     screen.result(format_card(card))
-
-
-def note_loneliness(card: ContactCard, screen: Screen) -> None:
-    """Say so where a card leads to no member yet."""
-    if not card.members:
-        screen.note("No member can be reached with this yet: start a node with 'capsa up', then make a new one.")

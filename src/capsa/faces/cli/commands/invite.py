@@ -5,9 +5,12 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.advice import Advice, advise, join_advice
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.router import ask_router
 from capsa.api.members.network import make_invite
+from capsa.api.members.reach import Reach
 from capsa.core.text.quantities import parse_duration, show_seconds
-from capsa.faces.cli.commands.card import note_loneliness
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
@@ -31,8 +34,37 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Print an invite for one person."""
     seconds = parse_duration(options.expires)
     async with at_home(options, keys=True) as context:
-        made, card = await make_invite(context, seconds)
-    note_loneliness(card, screen)
+        made, reach = await make_invite(context, seconds)
+        warning = join_advice(made.warning, await _advise_on_reach(context, reach)).text if made.warning else ""
+        copies = context.facts.copies
     screen.document(made)
     screen.result(made.invite)
     screen.note(f"This invite lets one person join within {show_seconds(seconds)}. Send it over a private channel.")
+    screen.note(advise("The person installs capsa, runs `capsa join`, and pastes the invite.").text)
+    if not copies:
+        screen.note(advise("Your files are not copied to other computers. To change that, run `capsa copies 1`.").text)
+    if warning:
+        screen.note(warning)
+
+
+async def _advise_on_reach(connection: HomeConnection, reach: Reach) -> Advice:
+    """Say how to get an invite with which a computer in another household can connect."""
+    if not connection.facts.serving:
+        return advise(
+            "Start your node with `capsa up`. For a person in another household, use `capsa up --map-port on`, which "
+            "asks your router to forward a port. Then make a new invite while the node runs."
+        )
+    if reach in ("nowhere", "computer"):
+        return advise(
+            "Restart your node with `capsa up --listen 0.0.0.0`, and add --map-port on for a person in another "
+            "household. Then make a new invite."
+        )
+    router = await ask_router(connection)
+    if router.state == "open":
+        return join_advice(router.sentence, router.advice)
+    if router.map_port:
+        return join_advice(router.sentence, router.advice, "Make a new invite when the router forwards a port.")
+    return advise(
+        "To have your router forward a port, restart your node with `capsa up --map-port on`, or choose "
+        '"Ask the router" under Settings in the web UI. Then make a new invite.'
+    )

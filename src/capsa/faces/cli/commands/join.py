@@ -6,10 +6,12 @@ from argparse import ArgumentParser, Namespace
 from contextlib import closing
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.addresses import explain_unusable
 from capsa.api.home.create import join_network, read_invite
 from capsa.api.members.guest import direct_addresses
 from capsa.api.members.invite_preview import is_name_taken
+from capsa.api.members.reach import widest_reach
 from capsa.api.members.readmission import join_again
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.members.cards import Invite
@@ -32,6 +34,11 @@ EXAMPLES: Final = (
     ("capsa join --name Ben --invite-file invite.txt", "join with the invite in a file"),
     ("capsa join --name Ben", "ask for the invite, which keeps it out of the shell's history"),
     ("capsa join --again invite.txt", "if members refuse this computer: become a member again, and keep its data"),
+)
+_NO_PUBLIC_ADDRESS: Final = advise(
+    "The invite has no public IPv4 address. If its sender lives in another household, start your node with "
+    "`capsa up --map-port on`, which asks your router to forward a port. Then send the output of `capsa card` to that "
+    'person, who pastes it in the web UI under Network, "Reconnect a member".'
 )
 
 
@@ -63,6 +70,8 @@ def main(options: Namespace, screen: Screen) -> None:
         for sentence in explain_unusable(direct_addresses(invite.card)):
             screen.note(sentence)
         screen.note("No member answers now. Run 'capsa up', and the node completes the join when a member answers.")
+        if widest_reach(direct_addresses(invite.card)) != "internet":
+            screen.note(_NO_PUBLIC_ADDRESS.text)
         screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
 
 

@@ -52,7 +52,7 @@ const card = (place, picture, title, text) =>
 function withDisk(known) {
   return h("section", { class: "steps" },
     h("h1", {}, "Just me, with a disk"),
-    h("p", { class: "lead" }, "Next, you choose the disk and the folders to back up, and print your recovery words."),
+    h("p", { class: "lead" }, "Next, you choose the disk and the folders to back up, and print your recovery kit."),
     askAboutOthers(form("Continue", known, (settings) => call("POST", "/first-steps/home", { name: typed.name, ...settings }),
       nameField("name", "Your name", "It is printed on your recovery kit, and seen by people whom you invite later.", { autocomplete: "given-name", autofocus: true })), false));
 }
@@ -80,11 +80,35 @@ function join(known) {
   const invite = checkedField("invite", "The invite", look, { codes: true, autofocus: !typed.invite, placeholder: "capsa-invite:…" });
   const question = h("div", { class: "told", role: "alert" });
   let denied = "";
+  let lastLook = {};
+  let isRouterDeclined = false;
+
+  function tryInvite(text) {
+    lastLook = { text, facts: call("POST", "/first-steps/invite", { invite: text }) };
+    return lastLook.facts;
+  }
+
+  // Whether no member answers. If the invite is invalid, the attempt to join says why.
+  const isSilent = (text) => (text === lastLook.text ? lastLook.facts : tryInvite(text)).then(({ reached }) => !reached, () => false);
+
+  // If both households left their routers closed, joining would never complete.
+  function askAboutRouter() {
+    const answer = (isAllowed) => ({ target: { form } }) => {
+      form.elements.router.checked = isAllowed;
+      remember({ router: isAllowed });
+      isRouterDeclined = !isAllowed;
+      form.requestSubmit();
+    };
+    question.replaceChildren(warning("May capsa ask your router to forward a port?", "The other computer does not answer. If it is in another household, one of your two routers must forward a port, or the computers can never connect.",
+      [button("Ask my router, and join", answer(true), { look: "primary" }), button("Join without asking", answer(false))]));
+    question.scrollIntoView({ block: "center" });
+    return false;
+  }
 
   async function look(text) {
     remember({ invite: "" });
     try {
-      const facts = await call("POST", "/first-steps/invite", { invite: text });
+      const facts = await tryInvite(text);
       remember({ invite: text.match(/capsa-invite:\w+\s*$/i)?.[0] }); // what is around it may be a recovery kit
       return facts.reached ? connected(facts) : h("div", {}, warning(facts.problem, facts.hint,
         "You can still join now. Joining completes automatically as soon as a member's computer answers.", [button("Try again", () => invite.check(), { picture: "again" })]), otherWays(false));
@@ -99,6 +123,7 @@ function join(known) {
     const joining = { name: typed.name, invite: invite.field.value };
     question.replaceChildren();
     if (denied === joining.name || !(await call("POST", "/first-steps/name", joining)).taken) {
+      if (!settings.map_port && !isRouterDeclined && await isSilent(joining.invite)) return askAboutRouter();
       return call("POST", "/first-steps/home", { ...joining, ...settings }).catch((problem) => {
         if (problem.status !== 409) throw problem;
         question.replaceChildren(spent(problem, joining.invite));

@@ -3,11 +3,26 @@
 import { call } from "./api.js";
 import { drawCode } from "./codes.js";
 import { button, h, notify, notifyProblem } from "./dom.js";
+import { warning } from "./pasting.js";
 import { day } from "./words.js";
 
 const KEPT = "invite";
 
 export const makeInvite = () => call("POST", "/invites", { expires: "14d" });
+
+// Return a message for the invited person. It names no web site, because capsa has no public download.
+export const inviteMessage = ({ invite, expires }) => `I would like us to keep each other's files safe with capsa: each of us keeps encrypted copies for the other.
+
+1. Install capsa. It has no public download, so tell me whether you use Windows, macOS or Linux, and I will send you the program and its installation guide.
+2. Open capsa from your computer's menu, or type "capsa web" in a terminal.
+3. Choose “I was invited”, and paste this whole message.
+
+The invite is only for you. It works once, until ${day(expires)}:
+
+${invite}
+`;
+
+export const INSTALL_NOTE = "The person needs capsa, too. The message offers that you send the program, and the Install guide from its manual.";
 
 // Copy a text; where the browser copies nothing by itself, as without a safe connection, mark it in `field`.
 export async function copyText(text, field) {
@@ -42,16 +57,17 @@ export function showInvite(place, label = "Make an invite", look = "primary") {
 
 export const forgetInvite = () => sessionStorage.removeItem(KEPT);
 
-function show(place, { invite, expires }) {
+function show(place, made) {
+  const { invite, expires } = made;
   const field = h("textarea", { readonly: true, rows: 4, "aria-label": "The invite", onfocus: () => field.select() }, invite);
   const code = h("div", { class: "code" });
   const file = URL.createObjectURL(new Blob([`${invite}\n`], { type: "text/plain" }));
-  place.replaceChildren(h("div", { class: "invite" }, code, h("div", {}, field,
+  place.replaceChildren(made.warning ? warning(made.warning) : "", h("div", { class: "invite" }, code, h("div", {}, field,
     h("div", { class: "actions note" },
-      button("Copy", () => copyText(invite, field), { look: "primary" }),
-      navigator.share && button("Send", () => navigator.share({ text: invite }).catch(() => {}), { picture: "share" }),
+      button("Copy as a message", () => copyText(inviteMessage(made), field), { look: "primary" }),
+      navigator.share && button("Send", () => navigator.share({ text: inviteMessage(made) }).catch(() => {}), { picture: "share" }),
       h("a", { class: "button", href: file, download: "capsa-invite.txt" }, "Save as a file"),
       button("Make another invite", () => { forgetInvite(); showInvite(place); }, { look: "plain" })),
-    h("p", { class: "note" }, `It lets one person join, until ${day(expires)}. Send it over a private channel. They open capsa, choose “I was invited”, and paste it, or scan the code.`))));
+    h("p", { class: "note" }, `It lets one person join, until ${day(expires)}. Send it over a private channel. They open capsa, choose “I was invited”, and paste it, or scan the code. ${INSTALL_NOTE}`))));
   drawCode(code, invite, "The invite as a code to scan").catch(notifyProblem);
 }

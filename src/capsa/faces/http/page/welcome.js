@@ -5,6 +5,7 @@ import { chooseBackup } from "./backups.js";
 import { openCard } from "./card.js";
 import { button, doing, h, notifyProblem } from "./dom.js";
 import { icon as draw } from "./icons.js";
+import { openInvite } from "./invite.js";
 import { forgetInvite, showInvite } from "./inviting.js";
 import { letPhoneIn } from "./phones.js";
 import { printKit, tryWords } from "./recovery.js";
@@ -32,9 +33,9 @@ export async function show(_place, main) {
   const parts = [first, words(known), service(known)].flat().filter(Boolean);
   const lead = h("p", { class: "lead" });
   main.append(h("div", { class: "steps" }, h("h1", {}, known.toDo.words_tried ? "This computer" : known.name ? `Welcome, ${known.name}` : "Welcome"), lead, h("ol", { class: "todo" }, parts.map((part) => part.element)),
-    isAlone && h("section", { class: "sheet phone" }, draw("people"), h("div", {}, h("h2", {}, "Would you like a copy in another house?"),
+    isAlone && h("section", { class: "sheet phone" }, draw("people"), h("div", {}, h("h2", {}, "Would you like a copy in another household?"),
       h("p", {}, "You can invite a friend at any time. Their computer then keeps your files, too, and you need no new backup."),
-      h("a", { class: "button", href: "#/network/" }, "Go to Network"))),
+      button("Invite a person", openInvite))),
     h("section", { class: "sheet phone" }, draw("picture"), h("div", {}, h("h2", {}, "Are your photos on your phone?"),
       h("p", {}, "Open this page there, and store them from it."),
       button("Connect a phone", () => letPhoneIn().catch(notifyProblem)))),
@@ -87,7 +88,7 @@ function people() {
     text.textContent = {
       waiting: "You have joined, and are waiting to be admitted. That happens automatically as soon as another member's computer is online. Leave this computer on.",
       alone: "Send an invite to the person with whom you share space. Their computer keeps your files, and yours keeps theirs; neither can read the other's.",
-      together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} here.` : `${names(known.others)} has joined, but is offline now. Copies are made when both computers are on.`,
+      together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} online.` : `${names(known.others)} has joined, but is offline now. Copies are made when both computers are on.`,
     }[now];
     const way = JSON.stringify(known.router);
     if (way !== far.dataset.shown) far.replaceChildren(...routerLines(known.router), h("div", {}, known.toDo.local && routerButtons(known.router)[0]),
@@ -108,7 +109,7 @@ function people() {
 
 // The way in when only this house can be reached.
 const callBack = () => [
-  h("p", {}, "Is their computer on, and nothing happens? Send them your contact card. They choose Reconnect a member under Network, and their computer calls yours."),
+  h("p", {}, "Is their computer on, and nothing happens? Send them your contact card. They paste it under Network, “Reconnect a member”, and their computer connects to yours."),
   button("Contact card", openCard),
 ];
 
@@ -178,12 +179,13 @@ function backup(choose) {
 function words() {
   const text = h("p", {});
   const print = button("Show and print", () => printKit().catch(notifyProblem), { picture: "text" });
-  const element = part("Print the recovery words", text, h("p", { class: "actions" }, print, button("Test recovery", () => tryWords(() => dispatchEvent(new Event("capsa:changed"))))));
+  const element = part("Print your recovery kit", text, h("p", { class: "actions" }, print, button("Test recovery", () => tryWords(() => dispatchEvent(new Event("capsa:changed"))))));
   return { element, update(known) {
     const tried = known.toDo.words_tried !== null;
-    print.classList.toggle("primary", !tried && known.files.length > 0);
-    text.textContent = tried ? "You have them, and tried them. Keep the paper safe."
-      : `If this computer is lost, 24 words bring everything back. Nobody else has them.${known.files.length ? " Do this now: you have files to lose." : " This can wait until you have stored something."}`;
+    print.classList.toggle("primary", !known.toDo.words_shown && known.files.length > 0);
+    text.textContent = tried ? "You have tested your recovery words. Keep the kit in a safe place."
+      : known.toDo.words_shown ? "Now choose Test recovery, to check the words on your paper."
+      : `If this computer is lost, the 24 recovery words on the kit bring your files back. Nobody else has them.${known.files.length ? " Do this now: you have files to lose." : " This can wait until you have stored something."}`;
     return tried;
   } };
 }
