@@ -161,6 +161,8 @@ class BackupSummary(Struct):
     """How many of those the owner has not accepted with `capsa acknowledge`. They make the exit code 1."""
     has_enough_targets: bool | None = None
     """Whether the targets that have the backup are enough; None unless targets take the place of members."""
+    size: int = 0
+    """The bytes of all `files`, before compression and deduplication."""
 
     @property
     def exit_code(self) -> int:

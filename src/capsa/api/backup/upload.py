@@ -29,7 +29,7 @@ async def store_changes(
     rule, sources, errors = order.rule, changes.sources, list[CapsaError]()
     options = await _options_for(connection, order, changes)
     unchanged = await changes.check_unchanged(local_copy=options.local_copy)
-    summary = BackupSummary(rule.key, rule.folder, files=unchanged.files, remote=unchanged.remote)
+    summary = BackupSummary(rule.key, rule.folder, files=unchanged.files, remote=unchanged.remote, size=unchanged.size)
     summary.copies = None if order.dry_run else unchanged.copies
     summary.remote_copies = None if order.dry_run else unchanged.remote_copies
     order.progress(unchanged.size)
@@ -85,6 +85,7 @@ async def _options_for(connection: HomeConnection, order: BackupOrder, changes: 
 def _count(summary: BackupSummary, result: PutResult) -> None:
     if isinstance(result, StoredDetails):
         summary.files += 1
+        summary.size += result.size
         summary.stored += not result.unchanged
         summary.sent += result.new_bytes
         summary.remote += 0 if result.local else result.size
@@ -92,6 +93,7 @@ def _count(summary: BackupSummary, result: PutResult) -> None:
         summary.remote_copies = worst_copies(summary.remote_copies, remote_copies(result.copies, local=result.local))
     elif isinstance(result, PlannedFile):
         summary.files += 1
+        summary.size += result.size
         summary.sent += result.size * (result.what != "unchanged")
         summary.new += result.what == "new"
         summary.changed += result.what == "changed"

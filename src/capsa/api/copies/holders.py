@@ -46,6 +46,10 @@ class Holders(Struct, frozen=True):
     holders: tuple[Holder, ...]
     unchecked: tuple[str, ...] = ()
     """As in `FileProof`."""
+    targets: tuple[str, ...] = ()
+    """The names of the targets that have the file, by this computer's records."""
+    only_on_targets: int = 0
+    """How many of the file's blocks are on targets in place of a local copy."""
 
 
 class FileProof(Struct, frozen=True):
@@ -116,4 +120,5 @@ async def find_holders(connection: HomeConnection, key: str, version: str | None
     """Return the holders that `prove_file` finds."""
     proof = await prove_file(connection, spellings(key), version)
     proven = sorted(proof.proven, key=lambda one: (not one.here, -(one.blocks or 0), one.name))
-    return Holders(proof.copies.version.key, proof.blocks, (*proven, *proof.silent), proof.unchecked)
+    key, holders = proof.copies.version.key, (*proven, *proof.silent)
+    return Holders(key, proof.blocks, holders, proof.unchecked, proof.targets, proof.only_on_targets)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
 from blake3 import blake3
@@ -37,6 +38,11 @@ async def wants_local_copy(
         for name in names:
             notes.write(name, chosen)
     return wants
+
+
+def keeps_local_copy(root: Path, key: str, choice: str) -> bool:
+    """Whether the backups of a key keep a local copy with this `choice`; for `auto`, whether the last one did."""
+    return HomeNotes(root).read(_note_of(key)) != _DROPS if choice == "auto" else choice == "yes"
 
 
 def _note_of(key: str) -> str:

@@ -271,6 +271,11 @@ async def continue_backup(connection: HomeConnection, folder: str | os.PathLike[
     return Resumption(key, kept.folder, describe_schedule(FolderRecord.of(kept)), ())
 
 
+async def schedule_local_copy(connection: HomeConnection, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+    """Set `local_copy` in the schedule of a key, and leave its other settings as they are."""
+    await _change(connection, key, {"local_copy": choice})
+
+
 def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule | None]:
     """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
     if not text:  # to the file system it would be the folder that we are in

@@ -128,7 +128,7 @@ class Scheduler:
             except Exception:  # noqa: BLE001 - it is told, and tried again
                 _log.exception("%s is not backed up", rule.folder)
                 self._paces[key] = self._paces[key].failed(loop.time())
-                await self._remember(key, replace(history, problem=_FAILED, locked=False, changed=True))
+                await self._remember(key, Run(problem=_FAILED).after(replace(history, changed=True), self._clock.now()))
                 await asyncio.sleep(LOOK_S)
             soon = None if self._has_to_wait(key) else self._next_run(rule)
             self._changed[key].clear()

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.keystore.unattended import note_given
-from capsa.api.schedule.status import noted_settings, settings_record
+from capsa.api.schedule.status import noted_settings, request_run, settings_record
 from capsa.core.backups import is_outdated
 from capsa.core.schedule import Pace, Run
 from capsa.errors import CapsaError
@@ -78,6 +78,18 @@ class Supervisor:
                         self._settings = await self._workers.run(Lane.DISK, read_settings, self._home.root)
                 keeping.cancel()
                 await asyncio.wait([keeping])
+                self._request_runs_without_local_copy(used)
+
+    def _request_runs_without_local_copy(self, before: HomeSettings) -> None:
+        """Have the folders backed up now whose local copy was just switched off, because a run is what frees the space.
+
+        An earlier request is not enough: the scheduler that still had the old settings may have taken it.
+        """
+        had_copy = {rule.key for rule in before.scheduled if rule.local_copy != "no"}
+        for rule in self._settings.scheduled:
+            if rule.local_copy == "no" and rule.key in had_copy:
+                with suppress(CapsaError):  # then the next scheduled run frees the space
+                    request_run(self._home.root, rule.key)
 
     async def _keep(self, settings: HomeSettings) -> None:
         if settings.scheduled:

@@ -35,6 +35,10 @@ class Remains(Struct, frozen=True):
     """Whether a block is certainly on no node that stays. Otherwise, a version without copies is only unchecked."""
     silent: frozenset[str] = frozenset()
     """The names of the nodes that stay and did not answer, if they may have a block that no other node has."""
+    targets: tuple[str, ...] = ()
+    """The names of the independent targets that were counted for the version."""
+    further_copies: int = 0
+    """How many copies on these targets are not included in `copies`."""
 
 
 class _Proof(Struct):

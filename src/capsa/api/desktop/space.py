@@ -1,0 +1,115 @@
+"""The disk space of backups: what the local copy takes, how it is switched off, and what is free on targets."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
+from capsa.api.home.settings import read_settings
+from capsa.api.members.network import ask_balance
+from capsa.api.schedule.folders import schedule_local_copy
+from capsa.api.targets.listing import ask_targets
+from capsa.client.needs.offload import ask_room
+from capsa.core.control.targets import TargetLine
+from capsa.core.health.targets import protecting
+from capsa.core.targets.layout import FOLDER
+from capsa.errors import NotFoundError, RefusedError
+from capsa.platform.space import available_space
+from capsa.runtime import concurrently
+from capsa.stores.targets.directory import in_own_thread
+
+_PATIENCE_SECONDS: Final = 1.0
+
+
+class LocalCopy(Struct, frozen=True):
+    """The encrypted copy of the owner's data on this computer."""
+
+    directory: str
+    """The data directory, which contains the copy."""
+    size: int
+    """The bytes of the owner's data there, with earlier versions and the bin, and without other members' data."""
+    free: int
+    """The free bytes on the disk of the data directory."""
+
+
+class TargetSpace(Struct, frozen=True):
+    """The space on the disk or share of one target."""
+
+    target: str
+    """The target's id."""
+    free: int
+    """The bytes that this user may still write."""
+    size: int
+    """The bytes of the whole file system."""
+
+
+async def measure_local_copy(connection: HomeConnection) -> LocalCopy:
+    """Return where the local copy is, and how large. This may wait for members that are slow to answer."""
+    root, balance = connection.home.root.absolute(), await ask_balance(connection)
+    space = await asyncio.to_thread(available_space, root)
+    return LocalCopy(os.fsencode(root).decode(errors="replace"), balance.here or 0, space.free)
+
+
+async def find_other_places(connection: HomeConnection) -> tuple[str, ...]:
+    """Return the names of the members, or else of the independent targets, that can replace the local copy."""
+    if (room := await ask_room(connection.link)) and room.to_targets:
+        return tuple(line.name for line in protecting(await ask_targets(connection)))
+    return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).keepers))
+
+
+async def switch_local_copy(connection: HomeConnection, key: str, *, keep: bool) -> None:
+    """Have a scheduled backup run with `--local-copy yes` or `no` from now on.
+
+    Nothing is deleted here. The node soon starts a backup, which drops only data that is verified to be elsewhere.
+    Raises `NotFoundError` if the key has no running schedule, and `RefusedError` if no other place has backups.
+    """
+    if not any(rule.key == key for rule in read_settings(connection.home.root).scheduled):
+        raise NotFoundError(f"{key} is not backed up from this computer.")
+    if not keep and not await find_other_places(connection):
+        raise RefusedError(
+            f"No other place can replace the local copy of {key} yet.",
+            "First back up to another member, or to a separate disk if you use capsa alone.",
+        )
+    await schedule_local_copy(connection, key, "yes" if keep else "no")
+
+
+class TargetMeter:
+    """Measures the free space of targets for a caller who asks often. A share that hangs occupies only one thread."""
+
+    def __init__(self) -> None:
+        self._measuring = set[str]()
+        self._latest: dict[str, TargetSpace] = {}
+
+    async def measure(self, lines: Sequence[TargetLine]) -> tuple[TargetSpace, ...]:
+        """Return the space of the disks and shares that are present; of a slow one, its last known space, if any."""
+        disks = [line for line in lines if line.is_present and not line.address.is_bucket]
+        await concurrently(map(self._refresh, disks))
+        return tuple(space for line in disks if (space := self._latest.get(line.id)))
+
+    async def _refresh(self, line: TargetLine) -> None:
+        if line.id in self._measuring:
+            return
+        self._measuring.add(line.id)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                await in_own_thread(partial(self._read, line))
+
+    def _read(self, line: TargetLine) -> None:
+        try:
+            # The target's own folder is measured, because an empty mount point would give this computer's space.
+            space = available_space(Path(os.fsdecode(line.address.location), FOLDER, line.id))
+            if space.size:  # some network file systems report no sizes
+                self._latest[line.id] = TargetSpace(line.id, space.free, space.size)
+        except OSError:
+            self._latest.pop(line.id, None)
+        finally:
+            self._measuring.discard(line.id)
