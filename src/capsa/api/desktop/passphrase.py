@@ -9,9 +9,16 @@ from typing import Final, Literal, TypeAlias
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.keystore.keychain import forget_keys, recall_keys, system_keychain
-from capsa.api.keystore.unattended import choose_passphrase_file, passphrase_file, renew_saved, save_passphrase
-from capsa.api.keystore.unlock import change_passphrase, unlock_home, unlock_with
-from capsa.core.keystore.key_file import check_new_passphrase
+from capsa.api.keystore.new_passphrase import read_own_words, set_passphrase
+from capsa.api.keystore.unattended import (
+    choose_passphrase_file,
+    does_file_unlock,
+    passphrase_file,
+    save_passphrase,
+    was_node_given_passphrase,
+)
+from capsa.api.keystore.unlock import unlock_home, unlock_with
+from capsa.core.keystore.key_file import Keystore, check_new_passphrase
 from capsa.errors import LockedError, RefusedError, UsageError
 
 Place: TypeAlias = Literal["keychain", "file"]
@@ -48,16 +55,34 @@ async def forbid_unattended(home: Home) -> None:
         await asyncio.to_thread(forget_keys, home)
 
 
-async def replace_passphrase(connection: HomeConnection, old: str, new: str | None) -> None:
-    """Set, change or remove the passphrase. Raises `UsageError` if the `old` one is wrong."""
+async def replace_passphrase(connection: HomeConnection, old: str, new: str | None) -> str:
+    """Set, change or remove the passphrase. Raises `UsageError` if the `old` one is wrong.
+
+    Returns a warning if the node was started with the old passphrase, which the web UI cannot change; else nothing.
+    """
     home, new = connection.home, None if new is None else check_new_passphrase(new)
     before = home.keystore()
     try:
         entropy = await unlock_with(old).reveal(home)
     except LockedError as error:
         raise UsageError(error.message) from None
-    await change_passphrase(home, before, entropy, new, connection.workers)
-    if not await renew_saved(home, new):
-        await choose_passphrase_file(home, None)  # the owner's own file has the old one: the page asks again
+    return await _set_and_unlock(connection, before, entropy, new)
+
+
+async def reset_passphrase(connection: HomeConnection, words: str, new: str) -> str:
+    """Do what `replace_passphrase` does, with the recovery words in place of the old passphrase.
+
+    Raises `UsageError`, and changes nothing, unless the words are the owner's.
+    """
+    home = connection.home
+    return await _set_and_unlock(connection, home.intact_keystore(), read_own_words(home, words), new)
+
+
+async def _set_and_unlock(connection: HomeConnection, before: Keystore | None, entropy: bytes, new: str | None) -> str:
+    home = connection.home
+    warning = await set_passphrase(home, before, entropy, new)
+    if new is None or not await does_file_unlock(home):
+        await choose_passphrase_file(home, None)  # the owner's own file has the old one: the web UI asks again
     if new is not None:
         await unlock_home(connection, unlock_with(new), _OPEN_FOR)
+    return warning.web if was_node_given_passphrase(home) else ""

@@ -35,13 +35,21 @@ from capsa.advice import at_terminal
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id, from_base32, parse_id, to_base32
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
-from capsa.core.keystore.key_file import KEYSTORE_SIZE_MAX, Keystore, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.core.keystore.key_file import (
+    KEYSTORE_SIZE_MAX,
+    REWRITE_KEYSTORE,
+    Keystore,
+    OpenKeystore,
+    SealedKeystore,
+    parse_keystore,
+)
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import (
     DiskError,
     FormatError,
     HomeError,
     HomeInUseError,
+    LockedError,
     NoSpaceError,
     RefusedError,
     UsageError,
@@ -66,9 +74,6 @@ _NUMBER_SIZE_MAX = 20
 _PATH_SIZE_MAX = min(480, PLAIN_PATH_LENGTH_MAX - 90)
 """Bytes. SQLite opens nothing whose whole path, with the name of a database and what it adds, is longer than 512.
 On Windows, the longest names in a data directory must fit into a plain path, too."""
-_RESTORE = (
-    "Restore the file from a backup of this data directory, or create a new data directory with the recovery words."
-)
 _READ: Final = ("home.json", "papers", "keys")
 """What is only read once it is made: careful people take the permission to write it away."""
 _WRITTEN: Final = ("lock", "control.sock", "state.db", "state.db-wal", "state.db-shm", "store")
@@ -215,18 +220,28 @@ class Home(Struct, frozen=True):
             return parse_keystore(_read(self.original or self.root, _KEYSTORE, KEYSTORE_SIZE_MAX + 1))
         except OSError as error:
             raise HomeError(
-                f"The keystore {self.keystore_file} cannot be read: {reason_of(error)}.", _RESTORE
+                f"The keystore {self.keystore_file} cannot be read: {reason_of(error)}.", REWRITE_KEYSTORE
             ) from None
 
-    def replace_keystore(self, before: Keystore, after: Keystore) -> None:
+    def intact_keystore(self) -> Keystore | None:
+        """Return the keystore, unopened; None if it is missing, cannot be parsed, or is known to be another owner's."""
+        try:
+            keystore = self.keystore()
+            if isinstance(keystore, OpenKeystore):
+                keystore.reveal(self.owner)
+        except (HomeError, LockedError):
+            return None
+        return keystore
+
+    def replace_keystore(self, before: Keystore | None, after: Keystore) -> None:
         """Put `after` in the place of `before`, durably: whatever happens, one of them lies there, whole.
 
-        Raises `RefusedError` if it is not `before` any more, which changes nothing.
+        Raises `RefusedError` if `intact_keystore` is not `before` any more, which changes nothing.
         """
         from capsa.stores.ownership import write_file
 
         with folder_locked(self.keystore_file.parent):
-            if self.keystore() != before:
+            if self.intact_keystore() != before:
                 raise RefusedError("The passphrase was changed by another command meanwhile.", "Try again.")
             write_file(self.keystore_file, after.encode())
 

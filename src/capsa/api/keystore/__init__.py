@@ -1,4 +1,4 @@
-"""The owner's keys: `unlock` them, keep them in the system's `keychain`, print them as a `kit`.
+"""The owner's keys: `unlock` them, give them a `new_passphrase`, keep them in the `keychain`, print them as a `kit`.
 
 May use, of the packages beside it: `home`, `members`.
 """

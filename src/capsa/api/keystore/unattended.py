@@ -44,7 +44,7 @@ WAYS: Final = worded(
 _LONG_ENOUGH_S: Final = 7 * 86400
 """An owner who unlocked the keys for longer has chosen to do that again and again."""
 SAVED_FILE: Final = "passphrase.saved"
-"""Where a home has the passphrase if the owner let the page save it: in the home, since no backup stores that."""
+"""Where a home has the passphrase if the owner let capsa save it: in the home, since no backup stores that."""
 _GIVEN_FILE: Final = "unattended"
 
 
@@ -110,21 +110,45 @@ def note_given(root: Path) -> None:
             (root / _GIVEN_FILE).unlink(missing_ok=True)
 
 
+def was_node_given_passphrase(home: Home) -> bool:
+    """Whether the node got the passphrase from its environment or from a credential when it was last started."""
+    return os.path.exists(home.root / _GIVEN_FILE)  # noqa: PTH110
+
+
 def has_own_way(home: Home) -> bool:
-    """Whether the node opens the keys without `capsa unlock` and the keychain."""
-    return any(path and os.path.exists(path) for path in (home.root / _GIVEN_FILE, passphrase_file(home)))  # noqa: PTH110
+    """Whether the node opens the keys without `capsa unlock` and the keychain. The passphrase is not tried."""
+    file = passphrase_file(home)
+    return was_node_given_passphrase(home) or (file is not None and os.path.exists(file))  # noqa: PTH110
 
 
-async def can_open_unattended(connection: HomeConnection) -> bool:
-    """Whether scheduled backups will find the keys open, or have a way to open them."""
+async def does_file_unlock(home: Home) -> bool:
+    """Whether the owner has chosen a passphrase file, and the passphrase in it is the right one."""
+    if file := passphrase_file(home):
+        with suppress(CapsaError):
+            return bool(await _FileUnlocker(file).reveal(home))
+    return False
+
+
+async def can_service_open(home: Home) -> bool:
+    """Whether a new service could unlock the keys, without the memory and the environment of the present node."""
+    has_passphrase = isinstance(home.keystore(), SealedKeystore)
+    return not has_passphrase or await does_file_unlock(home) or bool(await asyncio.to_thread(recall_keys, home))
+
+
+async def can_open_unattended(connection: HomeConnection, *, verify: bool = False) -> bool:
+    """Whether scheduled backups will find the keys open, or have a way to open them.
+
+    With `verify`, a passphrase file counts only if it has the right passphrase. That check takes a tenth of a second.
+    """
     keys, home = await look_at_keys(connection), connection.home
     is_open = keys.until is not None and keys.until.timestamp() > connection.clock.now() + _LONG_ENOUGH_S
-    return not keys.passphrase or is_open or has_own_way(home) or bool(await asyncio.to_thread(recall_keys, home))
+    is_trusted = was_node_given_passphrase(home) if verify else has_own_way(home)
+    return is_open or is_trusted or await can_service_open(home)
 
 
 async def check_unattended(connection: HomeConnection) -> None:
     """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
-    if not await can_open_unattended(connection):
+    if not await can_open_unattended(connection, verify=True):
         raise NoWayError("The backup was not scheduled, because the node would find the keys locked.", WAYS)
 
 

@@ -67,7 +67,7 @@ class Unlocker:
         # Threads of our own: waiting for a person must not hold up what else runs on the caller's.
         with closing(ThreadWorkers()) as workers:
             if passphrases := await self.given(workers):
-                return await _open_sealed(home, keystore, passphrases, workers)
+                return await self._open_with_any(home, keystore, passphrases, workers)
             if link is not None and (kept := await _take_keys(link)) is not None:
                 return OpenKeystore(kept).reveal(home.owner)
             return await self.ask(home, keystore, workers)
@@ -80,7 +80,20 @@ class Unlocker:
     async def ask(self, home: Home, keystore: SealedKeystore, workers: Workers) -> bytes:
         """Ask for the passphrase, and open the keystore with it; `LockedError` if that fails."""
         typed = await workers.run(Lane.READ, self._passphrase if callable(self._passphrase) else only_unlocked)
-        return await _open_sealed(home, keystore, passphrases_in(typed), workers)
+        return await self._open_with_any(home, keystore, passphrases_in(typed), workers)
+
+    async def open_with(self, home: Home, keystore: SealedKeystore, passphrase: str, workers: Workers) -> bytes:
+        """Open the keystore with exactly this passphrase; `LockedError` if it is wrong."""
+        return await workers.run(Lane.SEAL, keystore.reveal, home.owner, passphrase)
+
+    async def _open_with_any(
+        self, home: Home, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers
+    ) -> bytes:
+        """Open the keystore with the first of these that does; `LockedError` if none does."""
+        for passphrase in passphrases[:-1]:
+            with suppress(LockedError):
+                return await self.open_with(home, keystore, passphrase, workers)
+        return await self.open_with(home, keystore, passphrases[-1], workers)
 
 
 def unlock_with(passphrase: Passphrase) -> Unlocker:
@@ -99,26 +112,25 @@ async def unlock_home(
 ) -> KeysState:
     """Have the home's running node keep the keys open for so long, and the system's `keychain` until they are removed.
 
-    Raises `LockedError` if the passphrase is wrong.
+    The keychain needs no running node. Raises `LockedError` if the passphrase is wrong.
     """
     home, seconds = connection.home, parse_duration(time)
     if seconds > OPEN_SECONDS_MAX:
         raise UsageError(f"Keys cannot be unlocked for {time}.", f"Give at most {OPEN_SECONDS_MAX // 86400}d.")
     if isinstance(home.keystore(), OpenKeystore):
         return KeysState(passphrase=False, unlocked=True)
-    if not connection.facts.serving:
+    if not connection.facts.serving and not keychain:
         raise RefusedError(
             "The node is not running, and only a running node can keep the keys unlocked.",
-            advise(
-                "Start one with `capsa up`, then run `capsa unlock` again.",
-                web="Start one with 'capsa up', then your keys are locked; see Backups again.",
-            ),
+            advise("Start one with `capsa up`, then run `capsa unlock` again."),
         )
     entropy = await unlocker.reveal(home)  # not from the node: only the passphrase can make the keys stay longer
     if keychain:
         from capsa.api.keystore.keychain import remember_keys  # here, since every command loads this module
 
         await asyncio.to_thread(remember_keys, home, entropy)
+    if not connection.facts.serving:
+        return KeysState(passphrase=True, unlocked=False)
     return _kept_for(connection, (await connection.link.ask(KeepKeys(entropy, seconds), KeysKept)).seconds)
 
 
@@ -149,11 +161,11 @@ async def ask_how_long(link: HomeLink) -> int:
 
 
 async def change_passphrase(
-    home: Home, before: Keystore, entropy: bytes, passphrase: str | None, workers: Workers
+    home: Home, before: Keystore | None, entropy: bytes, passphrase: str | None, workers: Workers
 ) -> None:
     """Seal the owner's keys under a new passphrase, or keep them open from now on.
 
-    `before` is the keystore as it was read first: `RefusedError` if another process changed it meanwhile.
+    `before` is `Home.intact_keystore` as it was read first: `RefusedError` if another process changed it meanwhile.
     """
     after: Keystore = OpenKeystore(entropy)
     if passphrase is not None:
@@ -171,11 +183,3 @@ async def _take_keys(link: HomeLink) -> bytes | None:
         return (await link.ask(TakeKeys(), KeysTaken)).entropy or None
     except UnknownKindError:  # a node of an earlier version, which keeps none
         return None
-
-
-async def _open_sealed(home: Home, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers) -> bytes:
-    """Open the keystore with the first of these that does; `LockedError` if none does."""
-    for passphrase in passphrases[:-1]:
-        with suppress(LockedError):
-            return await workers.run(Lane.SEAL, keystore.reveal, home.owner, passphrase)
-    return await workers.run(Lane.SEAL, keystore.reveal, home.owner, passphrases[-1])

@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.core.ids import OwnerId, from_base32, to_base32
 from capsa.core.keys import ENTROPY_SIZE, Label, OwnerKeys, length_prefixed
 from capsa.core.text.charsets import decode_text
@@ -29,6 +30,15 @@ PASSPHRASE_FILE_SIZE_MAX: Final = 2 * 4096 + 64
 PASSPHRASE_SIZE_MAX: Final = 4096
 """Bytes of a passphrase in UTF-8."""
 SALT_SIZE: Final = 16
+FORGOTTEN: Final = advise(
+    "If you have forgotten it, set a new one with your 24 recovery words: `capsa passphrase --forgotten`",
+    web="If you have forgotten it, set a new one with your 24 recovery words.",
+)
+"""The advice that follows a sentence about the passphrase."""
+REWRITE_KEYSTORE: Final = advise(
+    "Create the keystore again from your 24 recovery words: `capsa passphrase --forgotten`"
+)
+"""The advice for a keystore that is missing or damaged."""
 
 _VERSION: Final = 1
 _OPEN: Final = "none"
@@ -45,9 +55,6 @@ _WORK_KIB_MAX: Final = 4 * 1024 * 1024
 """Memory times passes: some seconds on a small machine."""
 _MEMORY_KIB_A_LANE: Final = 8
 """The least that Argon2 works with (RFC 9106, section 3.1)."""
-_PHRASE_HINT: Final = (
-    "Restore the file from a backup of this data directory, or create a new data directory with the recovery words."
-)
 _UNTYPED: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u00ad\u200b\u2028\u2029\u2060\ufeff]")
 """Control characters except the tab, and characters without width."""
 
@@ -70,7 +77,7 @@ class Hardness(Struct, frozen=True):
             raise HomeError(
                 f"The keystore asks for {self.memory_kib} KiB of memory, {self.passes} passes and {self.lanes} lanes, "
                 "which no version of capsa uses.",
-                _PHRASE_HINT,
+                REWRITE_KEYSTORE,
             )
 
 
@@ -125,10 +132,7 @@ class SealedKeystore(Struct, frozen=True):
             except InvalidTag:
                 continue
             return _checked(entropy, owner)
-        raise LockedError(
-            "This passphrase does not unlock the keys.",
-            "Try again. If the passphrase is right, the keystore is damaged: restore keys/owner.json from a backup.",
-        )
+        raise LockedError("This passphrase does not unlock the keys.", FORGOTTEN)
 
     def encode(self) -> bytes:
         """Return the keystore as it is stored."""
@@ -256,7 +260,7 @@ def _authenticated(hardness: Hardness, salt: bytes, owner: OwnerId) -> bytes:
 
 def _checked(entropy: bytes, owner: OwnerId) -> bytes:
     if len(entropy) != ENTROPY_SIZE or OwnerKeys.from_entropy(entropy).owner != owner:
-        raise HomeError("The keystore of this data directory belongs to another owner.", _PHRASE_HINT)
+        raise HomeError("The keystore of this data directory belongs to another owner.", REWRITE_KEYSTORE)
     return entropy
 
 
@@ -269,7 +273,7 @@ def _sized(text: str, least: int, most: int) -> bytes:
 
 
 def _damaged() -> HomeError:
-    return HomeError("The keystore of this data directory is damaged.", _PHRASE_HINT)
+    return HomeError("The keystore of this data directory is damaged.", REWRITE_KEYSTORE)
 
 
 def passphrases_in(text: str, exact: str | None = None) -> tuple[str, ...]:

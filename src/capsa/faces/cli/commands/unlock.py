@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.home.folder import Home
 from capsa.api.keystore.unattended import CREDENTIAL, MEANING, choose_passphrase_file
 from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, unlock_home
@@ -26,7 +27,7 @@ EXPLANATION: Final = (
     "only, until the time is up, you run 'capsa lock', or the node stops.\n\n"
     "With --keychain, the keys are also stored in your desktop's keychain (Secret Service, the macOS Keychain, or "
     "Windows' Credential Manager) until you run 'capsa lock --keychain'. The node reads them from there to run "
-    "scheduled backups. Commands still ask for the passphrase.\n\n"
+    "scheduled backups. Commands still ask for the passphrase. This option needs no running node.\n\n"
     "On a computer without a desktop, --unattended lets the node read the file given with --passphrase-file whenever "
     f"it needs the keys, until you run 'capsa lock --unattended'. {MEANING} Keep the file on an encrypted or removable "
     f"disk{_OR_CREDENTIAL}.\n\n"
@@ -80,7 +81,12 @@ async def main(options: Namespace, screen: Screen) -> None:
         return
     async with at_home(options) as context:
         keys = await unlock_home(context, unlocker, options.time, keychain=options.keychain)
-    screen.document({"unlocked": True, "until": keys.until})
+    screen.document({"unlocked": keys.unlocked, "until": keys.until})
+    if not keys.unlocked and options.keychain:
+        screen.say(
+            advise("The keychain stores the keys for scheduled backups until you run `capsa lock --keychain`.").text
+        )
+        return
     screen.say(f"The keys are unlocked for {show_seconds(seconds)}, or until you run 'capsa lock' or the node stops.")
     if options.keychain:
         screen.say("The keychain stores them until you run 'capsa lock --keychain'.")

@@ -11,14 +11,14 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import VARIABLE, Unlocker, only_unlocked
 from capsa.api.runtime import ThreadWorkers
-from capsa.core.keystore.key_file import SealedKeystore, check_new_passphrase
+from capsa.core.keystore.key_file import FORGOTTEN, SealedKeystore, check_new_passphrase
 from capsa.errors import LockedError, UsageError
 from capsa.faces.cli.output import Screen
-from capsa.runtime import Lane, Workers
+from capsa.runtime import Workers
 
 NO_PASSPHRASE: Final = "The keys have no passphrase: anyone who can read the data directory can use them."
 _WAYS: Final = f"Give --passphrase-file or {VARIABLE}"
-_WAYS_OF_MAKING: Final = f"{_WAYS}, or --no-passphrase to store the keys unencrypted."
+WAYS_OF_MAKING: Final = f"{_WAYS}, or --no-passphrase to store the keys unencrypted."
 _PURPOSE: Final = (
     "A passphrase protects the keys on this computer. It is optional: press Enter for none.",
     "It is not your 24 recovery words, which bring your files back on any computer.",
@@ -57,12 +57,12 @@ class CommandUnlocker(Unlocker):
             if not passphrase:
                 break
             try:
-                return await workers.run(Lane.SEAL, keystore.reveal, home.owner, passphrase)
+                return await self.open_with(home, keystore, passphrase, workers)
             except LockedError as error:
                 if not left:
                     raise
                 Screen(quiet=self._options.quiet).note(error.message)
-        raise LockedError("No passphrase was typed: the keys stay locked.", "Run the command again.")
+        raise LockedError("No passphrase was typed: the keys stay locked.", FORGOTTEN)
 
 
 def new_passphrase(options: Namespace, screen: Screen) -> str | None:
@@ -82,7 +82,7 @@ def new_passphrase(options: Namespace, screen: Screen) -> str | None:
         with closing(ThreadWorkers()) as workers:
             if passphrases := await unlocker.given(workers):
                 return check_new_passphrase(passphrases[0])
-            return await ask_new(screen, workers, _WAYS_OF_MAKING, is_optional=True) or None
+            return await ask_new(screen, workers, WAYS_OF_MAKING, is_optional=True) or None
 
     return run(find())
 

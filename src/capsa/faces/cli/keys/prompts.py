@@ -13,7 +13,7 @@ from capsa.core.members.cards import INVITE_SIZE_MAX
 from capsa.core.text.armour import SCHEMES, find_armoured
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.inputs import STDIN, read_text
-from capsa.faces.cli.output import is_terminal, printable
+from capsa.faces.cli.output import Screen, is_terminal, printable
 from capsa.faces.cli.runner import run
 from capsa.platform.terminal import open_dialogue
 from capsa.runtime import Lane, Workers
@@ -40,6 +40,12 @@ def somebody_is_there() -> bool:
     except OSError:
         return False
     return True
+
+
+def is_interactive(screen: Screen) -> bool:
+    """Whether a command may ask questions that it could do without: nothing is redirected, quiet or in JSON."""
+    is_for_script = screen.json or screen.quiet or not (is_terminal(sys.stdin) and is_terminal(sys.stdout))
+    return not is_for_script and somebody_is_there()
 
 
 async def ask_hidden(prompt: str, workers: Workers) -> str:

@@ -30,10 +30,20 @@ function question(open, locked) {
         go.disabled = false;
       }
     };
+    const forgotten = async () => {
+      try {
+        const { resetPassphrase } = await import("./passphrase.js"); // here, because that module depends on this one
+        if (!await resetPassphrase()) return;
+        resolve();
+        dialog.close();
+      } catch (problem) {
+        wrong.textContent = problem.message;
+      }
+    };
     const dialog = openDialog("Your files are locked", h("form", { onsubmit: submit },
       h("p", {}, "Your passphrase unlocks them for eight hours."),
       h("label", { for: "passphrase" }, "Passphrase"), passphrase, wrong,
-      h("footer", { class: "actions" }, go, button("Not now", () => dialog.close()))));
+      h("footer", { class: "actions" }, go, button("Not now", () => dialog.close()), button("I forgot it …", forgotten, { look: "plain" }))));
     dialog.addEventListener("close", () => reject(locked));
   });
 }

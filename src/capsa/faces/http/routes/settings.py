@@ -8,7 +8,13 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from capsa.api.desktop.passphrase import Place, allow_unattended, forbid_unattended, replace_passphrase
+from capsa.api.desktop.passphrase import (
+    Place,
+    allow_unattended,
+    forbid_unattended,
+    replace_passphrase,
+    reset_passphrase,
+)
 from capsa.api.desktop.preferences import NewPreferences, Preferences, change_preferences, read_preferences
 from capsa.api.health.alerts import send_test
 from capsa.api.members.choices import CopyPolicy
@@ -41,6 +47,22 @@ class NewPassphrase(Confidential, frozen=True):
 
     new: str | None
     old: str = ""
+
+
+class PassphraseReset(Confidential, frozen=True):
+    """What replaces a forgotten passphrase."""
+
+    words: str
+    """A text with the owner's 24 recovery words."""
+    new: str
+    """The new passphrase."""
+
+
+class PassphraseSet(Struct, frozen=True):
+    """The outcome of a change of the passphrase."""
+
+    warning: str
+    """Says that the node was started with the old passphrase, so that its backups will fail; otherwise empty."""
 
 
 class Unattended(Confidential, frozen=True):
@@ -109,9 +131,15 @@ async def choose_copies(call: Call, body: CopyNumber) -> CopyPolicy:
 
 
 @routes.add("PUT", f"{_SETTINGS}/passphrase", local=True)
-async def set_passphrase(call: Call, body: NewPassphrase) -> None:
+async def set_passphrase(call: Call, body: NewPassphrase) -> PassphraseSet:
     """Set, change or remove the passphrase."""
-    await replace_passphrase(await call.connection(keys=False), body.old, body.new)
+    return PassphraseSet(await replace_passphrase(await call.connection(keys=False), body.old, body.new))
+
+
+@routes.add("POST", f"{_SETTINGS}/passphrase/reset", local=True)
+async def reset_forgotten_passphrase(call: Call, body: PassphraseReset) -> PassphraseSet:
+    """Set a new passphrase with the recovery words, and unlock the keys."""
+    return PassphraseSet(await reset_passphrase(await call.connection(keys=False), body.words, body.new))
 
 
 @routes.add("PUT", f"{_SETTINGS}/unattended", local=True)
