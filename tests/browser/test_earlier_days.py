@@ -31,9 +31,7 @@ def test_a_folder_is_seen_and_brought_back_as_it_was(site: Site, open_page: Open
     check_accessible(page)
     page.get_by_role("button", name="What changed").click()
     changes = page.get_by_role("dialog", name="What changed in recipes")
-    expect(changes.get_by_role("listitem")).to_have_text(
-        [f"{name}Changed · 9 bytes → 7 bytes", "old/cake.txtRemoved · 9 bytes"]
-    )
+    expect(changes.get_by_role("listitem")).to_have_text([f"{name}Changed · 9 B → 7 B", "old/cake.txtRemoved · 9 B"])
     check_accessible(page)
     page.keyboard.press("Escape")
     page.get_by_role("link", name=name, exact=True).click()

@@ -68,7 +68,7 @@ def test_the_time_left_is_as_exact_as_the_speed_allows(site, open_page, tmp_path
         backup.work(2, 3 * MB)
         sees(page, "Storing files: 6.0 MB of 1.0 GB. The time left is not known yet.")
         backup.work(28, 3 * MB)
-        sees(page, "90 MB of 1.0 GB. About 5 minutes left for this step.")
+        sees(page, "90.0 MB of 1.0 GB. About 5 minutes left for this step.")
         backup.work(30, MB)
         sees(page, "120 MB of 1.0 GB. Between 7 minutes and 15 minutes left for this step.")
         expect(bar).to_have_attribute("value", "0.12")

@@ -23,6 +23,7 @@ NOW = datetime(2026, 12, 15, 14, 0, tzinfo=UTC)  # a Tuesday
 HOUR, DAY = 3600, 86400
 ANN = b"Ann"
 MARKS = Marks(b"heads", b"faults", b"knowledge")
+FIRST_PLACE = "Add a disk with 'capsa target add DISK', or a friend with 'capsa invite'."
 INVITE = "Invite a person who will keep copies for you."
 UNLOCK = "Run 'capsa unlock', then 'capsa doctor' to count the files."
 
@@ -63,7 +64,7 @@ CASES = [
     (facts(count(), keepers=""), "empty", "Nothing is stored yet.", ""),
     (facts(None, keepers="", entries=0, locked=True), "empty", "Nothing is stored yet.", ""),
     (facts(None, NIGHT, keepers="", alive=0, entries=0), "empty", "Nothing is stored yet.", ""),
-    (facts(count(), keepers="", alive=0), "empty", "Nothing is stored yet.", INVITE),
+    (facts(count(), keepers="", alive=0), "empty", "Nothing is stored yet.", FIRST_PLACE),
     # computers that are off
     (facts(count(safe=32), NIGHT, alive=1), "safe",
      "Your 32 files are safe at Ben's and Cleo's. Ben's computer has been off since 09:02.", ""),
@@ -100,7 +101,7 @@ CASES = [
      "copies always stays), or run 'capsa compact'. Files that were replaced since that snapshot need space beside "
      "their new versions until these have copies. The space returns after 30 days, or when they run "
      "'capsa bin empty'; 'capsa repair' then sends the copies at once."),
-    (facts(count(alone=12), keepers="", alive=0), "risk", "Only on this computer: your 12 files.", INVITE),
+    (facts(count(alone=12), keepers="", alive=0), "risk", "Only on this computer: your 12 files.", FIRST_PLACE),
     (facts(count(safe=3, uncopied=1)), "risk",
      "One file is on one computer only: no copies were asked for.", "Store files with --copies 1 or more."),
     # what is lost, or not known

@@ -335,14 +335,14 @@ def test_snapshots_are_complete_once_a_target_has_them(ann):
 
 def test_commands_name_the_target_in_place_of_missing_copies(ann):
     ann.back_up("--local-copy", "no")
-    assert "this disk only" not in (doctor := ann.text("doctor"))
+    assert "this disk only" not in (doctor := ann.text("doctor", "--verbose"))
     assert "your backups go to usb" in doctor
     info = ann.text("info", "docs/film")
     assert ("on the target usb" in info, "no local copy of 1 block" in info, "wanted" in info) == (True, True, False)
     assert ann.last("du")[1]["targets"]["usb"] > len(FILM)
     assert "and targets keep removed files" in ann.text("bin", "empty", "--yes")
     ann.back_up_unplugged()
-    assert "copies none on other computers" in ann.text("status")
+    assert "copies none on other computers" in ann.text("status", "--verbose")
     assert "targets" not in ann.last("info", "docs/note")[1]
     assert ann("put", str(ann.docs / "note"), "--as", "single")[0] == 4
 
@@ -352,7 +352,7 @@ def test_a_target_on_the_same_disk_counts_for_nothing(ann, monkeypatch):
     assert ann("backup", str(ann.docs), "--to", str(ann.usb))[0] == 4
     assert ann("verify")[0] == 4
     assert not ann.last("snapshots")[1]["complete"]
-    assert "this disk only" in ann.text("doctor")
+    assert "this disk only" in ann.text("doctor", "--verbose")
     assert ann("wait", "--timeout", "1s")[0] == 4
     assert ann.call(lambda connection: foresee(connection, {connection.home.node})).lost == 2
 

@@ -90,7 +90,7 @@ def test_every_command_and_every_option_does_what_it_says(
     out = tmp_path / "out"
     out.mkdir()
 
-    [ann] = walk("ann", "init", "--name", "Ann", "--copies", "1", *opened)
+    [ann] = walk("ann", "init", "--verbose", "--name", "Ann", "--copies", "1", *opened)
     has(ann, "owner network node phrase")
     walk("ann", "init", "--no-passphrase", code=7)
     with walk.up(
@@ -424,8 +424,9 @@ def walk_the_network(walk: Walk) -> None:
     has(walk("ann", "rotate")[0], "number taken outdated finished")
     assert walk("ben", "rotate", "--finish", "--yes") == [{"number": 1, "taken": 0, "outdated": [], "finished": True}]
     walk("ann", "top", "--count", "1", "--interval", "1s")
-    assert run(walk.folder / "ann", "doctor").code in (0, 1)
-    walk.note("doctor", ())
+    assert run(walk.folder / "ann", "doctor", "--verbose").code in (0, 1)
+    walk.note("doctor", ("--verbose",))
+    has(walk("ann", "status", "--verbose")[0], "node peers")
     walk("ann", "doctor", "--rebuild", code=10)
     has(walk("ann", "support-bundle", "--output", str(walk.folder / "bundle.zip"))[0], "path files left_out")
 

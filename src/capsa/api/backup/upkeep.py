@@ -12,11 +12,14 @@ from capsa.api.backup.order import BackupSummary
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.reconciliation import reconcile_if_due, release_claims
 from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unlock import look_at_keys
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.forget import UNREPLACED, SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
+from capsa.client.copies.replication import glance_at_summary
 from capsa.client.listings.snapshots import StoredSnapshot
+from capsa.core.health.files import SETTINGS_ENTRIES_MAX
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
@@ -61,3 +64,15 @@ async def collect_garbage(connection: HomeConnection, *, after_repair: bool) -> 
         await reconcile_if_due(connection)
     with suppress(CapsaError):
         await compact_if_due(connection)
+
+
+async def count_small_catalog(connection: HomeConnection) -> None:
+    """Count the files of a small catalog if the keys have a passphrase.
+
+    With locked keys, the health status cannot tell such a catalog from one that holds only schedules and targets.
+    """
+    with suppress(CapsaError):
+        if (await look_at_keys(connection)).passphrase:
+            summary = await glance_at_summary(connection.link)
+            if summary.entries <= SETTINGS_ENTRIES_MAX and summary.current is None:
+                await count_needed(connection)

@@ -17,6 +17,7 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_care
 from capsa.api.home.router import Router, ask_router
 from capsa.api.members.network import ask_peers
+from capsa.api.members.standalone import is_standalone
 from capsa.api.results import (
     Backup,
     Event,
@@ -167,6 +168,8 @@ class StatusReport(Struct, frozen=True):
     care: CareReply
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
+    is_standalone: bool = False
+    """Whether this computer is used without a network, so that peers and addresses do not matter."""
 
 
 async def read_status(connection: HomeConnection) -> Status:
@@ -178,7 +181,8 @@ async def read_report(connection: HomeConnection) -> StatusReport:
     """Return the status, and how the keys and the store are."""
     found = await assess(connection)
     status = await _ask_status(connection, found)
-    return StatusReport(status, found.keys, await ask_care(connection.link), found.facts.status.away)
+    care = await ask_care(connection.link)
+    return StatusReport(status, found.keys, care, found.facts.status.away, await is_standalone(connection))
 
 
 async def _ask_status(connection: HomeConnection, found: Assessment) -> Status:

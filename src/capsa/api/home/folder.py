@@ -11,6 +11,7 @@
     spent            the index of catalog pages without files, which may be deleted, too
     access.json      keys for programs; uploads/ has their unfinished uploads, s3.address and dav.address lead here
     kept.json        when folders that the node keeps by itself were stored
+    invited.until    when the last invite that was made here expires
     drill.json       what became of the last drills
     http.token       the secret of programs that use HTTP, and http.address, where the node answers
 

@@ -15,6 +15,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.members.reach import INVITE_WARNINGS, Reach, widest_reach
 from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
+from capsa.api.members.standalone import note_invite
 from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
 from capsa.core.control.adjustments import ContactsDialled, DialContacts
 from capsa.core.control.status import Balance as AskBalance
@@ -99,6 +100,7 @@ async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitat
     )
     reach = widest_reach(address for member in card.members for address in member.addresses)
     text = format_invite(Invite(card, grant, one_time))
+    note_invite(connection.home.root, now + seconds)
     return Invitation(text, moment(now + seconds), INVITE_WARNINGS[reach]), reach
 
 

@@ -123,7 +123,7 @@ async def describe_targets(
     for place in places:
         line, lacks = place.line, None
         if line.is_current or snapshots is not None:
-            lacks = tuple(one[:ID_SHOWN] for one in lacking_snapshots(connection, line, snapshots or ()))
+            lacks = tuple(one[:ID_SHOWN] for one in await lacking_snapshots(connection, line, snapshots or ()))
         targets.append(
             Target(
                 line.id,
@@ -149,16 +149,23 @@ async def describe_targets(
     return targets
 
 
-def lacking_snapshots(
+async def lacking_snapshots(
     connection: HomeConnection, line: TargetLine, snapshots: Sequence[StoredSnapshot]
 ) -> tuple[str, ...]:
     """Return the ids of those snapshots that a target lacks: mostly those that were made after its last update."""
+    if line.is_current:
+        return tuple(dict.fromkeys(line.lacks))
     home = connection.home.node
     had = max((mark.sequence for mark in line.heads if mark.device == home), default=0)
     later = (one for one in snapshots if one.entry.dot.device == home and one.entry.dot.sequence > had)
     # Compaction writes an old snapshot again, with the same id.
-    new = (one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex())
-    return tuple(dict.fromkeys((*line.lacks, *(() if line.is_current else new))))
+    new = {one.entry.key: one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex()}
+    # A snapshot is finished when its first record is replaced. Later records only change its name, pin or copies.
+    with suppress(CapsaError):
+        for key, view in (await (await connection.contents()).look_up_all(new)).items():
+            if any(one.dot.device == home and one.dot.sequence <= had for one in view.removals):
+                del new[key]
+    return tuple(dict.fromkeys((*line.lacks, *new.values())))
 
 
 async def warn_of_overdue_targets(connection: HomeConnection) -> list[str]:

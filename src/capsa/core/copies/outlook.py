@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from capsa.advice import Advice, advise
+
 
 class CopyOutlook(Struct, frozen=True):
     """The circumstances that decide whether missing copies can be made."""
@@ -17,12 +19,31 @@ class CopyOutlook(Struct, frozen=True):
     is_shut_out: bool = False
     is_paused: bool = False
     has_targets: bool = False
+    """Whether targets take the place of other computers."""
+    has_only_same_disk: bool = False
+    """Whether there are targets, and all of them are on the same disk as the files."""
+
+    def advise_without_members(self) -> Advice:
+        """Say why new data lacks copies and what helps, if there is no other computer; else return empty advice."""
+        if self.others or self.is_shut_out:
+            return Advice()
+        if self.has_only_same_disk:
+            return advise(
+                "A target on the same disk as your files does not count as a copy. "
+                "Add another disk with `capsa target add DISK`."
+            )
+        if self.has_targets:
+            return advise("Your targets lack the latest changes. Run `capsa target sync` while one is plugged in.")
+        return advise(
+            "Your files are on this computer only. Add a disk with `capsa target add DISK`, or a friend with "
+            "`capsa invite`."
+        )
 
     def explain(self, wanted: int) -> str:
         """Return a clause that says what makes the missing copies, if `wanted` remote copies should exist."""
         if self.is_shut_out:
             return "members refuse the missing copies"
-        if not self.others and self.has_targets:
+        if not self.others and self.has_targets and not self.has_only_same_disk:
             return "'capsa target sync' updates your targets"
         if not self.others:
             return "stored on this computer only: add a destination with 'capsa target add DISK' or 'capsa invite'"

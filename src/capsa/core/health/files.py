@@ -19,7 +19,7 @@ from capsa.core.pause import PauseReason
 
 _RESTING_SECONDS: Final = 3 * 86400
 """For how long computers that are off are no cause for alarm: people are away at weekends."""
-_SETTINGS_ENTRIES_MAX: Final = 200
+SETTINGS_ENTRIES_MAX: Final = 200
 """A catalog with more entries than this is taken to have files: a change of schedules or targets adds only two."""
 
 
@@ -123,7 +123,7 @@ class FileFacts(Struct, frozen=True):
     @property
     def may_have_no_files(self) -> bool:
         """Whether no count has found a file, and the catalog is so small that it may hold only settings."""
-        count, is_small = self.summary.count, self.summary.entries <= _SETTINGS_ENTRIES_MAX
+        count, is_small = self.summary.count, self.summary.entries <= SETTINGS_ENTRIES_MAX
         return is_small and (count is None or count.is_empty)
 
     @property

@@ -31,6 +31,10 @@ _NEW_PLACES: Final = (Remedy("target add", ("DISK",)), Remedy("invite"))
 _INVITE: Final = Advice(
     "Invite a person who will keep copies for you.", "Add a disk, or invite a person to keep copies.", _NEW_PLACES
 )
+_FIRST_PLACE: Final = advise(
+    "Add a disk with `capsa target add DISK`, or a friend with `capsa invite`.",
+    web="Add a disk, or invite a person to keep copies.",
+)
 _OTHER_DISK: Final = Advice(
     "Add a target on another disk, or invite a person.", "Add another disk, or invite a person.", _NEW_PLACES
 )
@@ -77,7 +81,7 @@ class _Describer:
             case Situation.SAFE_ON_TARGETS:
                 return Wording(self._tell_safe_targets())
             case Situation.EMPTY:
-                return Wording(self._tell_empty(), "" if facts.others or facts.targets else _INVITE)
+                return Wording(self._tell_empty(), "" if facts.others or facts.targets else _FIRST_PLACE)
             case Situation.STORING:
                 return Wording("Files are being stored.", self._advise_leaving_on())
             case Situation.SHUT_OUT:
@@ -94,7 +98,8 @@ class _Describer:
                 sentence = f"{targets} {verb} not been checked since capsa was upgraded."
                 return Wording(" ".join((*self._tell_independent_places(), sentence)), self._advise_sync())
             case Situation.NO_OTHER_PLACE:
-                return Wording(f"Only on this computer: {self._some('', *_LACKING, Grade.UNCOPIED).lower()}.", _INVITE)
+                files = self._some("", *_LACKING, Grade.UNCOPIED).lower()
+                return Wording(f"Only on this computer: {files}.", _FIRST_PLACE)
             case Situation.ONLY_SAME_DISK:
                 sentence = f"Your files are on one disk only: {targets} would be lost with it."
                 return Wording(sentence, _OTHER_DISK)
@@ -223,7 +228,7 @@ class _Describer:
     def _advise_leaving_on(self) -> Hint:
         if others := self._facts.others:
             return f"Leave {'both' if others == 1 else 'the'} computers on."
-        return "" if self._facts.targets else _INVITE
+        return "" if self._facts.targets else _FIRST_PLACE
 
     def _tell_awaited_holders(self) -> Wording:
         count = self._count

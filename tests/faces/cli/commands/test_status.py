@@ -21,7 +21,7 @@ from capsa.core.health.files import FileFacts
 from capsa.core.health.verdict import HealthFacts, judge
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine, NamedNode
-from capsa.core.text.times import moment
+from capsa.core.text.times import moment, show_moment
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines
 from capsa.faces.cli.demo.processes import NodeProcess
@@ -45,13 +45,13 @@ Ben           alive    seen 42 s ago  1.0 GB of 1.0 TB free
 """
 FINE = StatusReply(True, 1, 1000, 2, 0, 0, 0, "yes", ("tcp://0.0.0.0:4747",), 0, True)
 CARED = CareReply(0, 0, "", 100, 1_767_225_600, 1_767_312_000, 0)
-STATUS = """\
+STATUS = f"""\
 ok: Your files are safe on other computers.
   node       aaaqeayeaudaocajbifqydiob4ibceqtcqkrmfyydenbwha5dypq
   stored     1 block, 1.0 kB
   copies     complete
   bin        empty
-  checked    all, done 2026-01-02T00:00:00Z
+  checked    all, done {show_moment(CARED.scrub_finished)}
   peers      2 alive, 0 suspect, 0 gone
   reachable  yes
   keys       locked
@@ -165,8 +165,8 @@ def test_a_node_on_loopback_is_not_said_to_be_reachable_from_outside(address: st
     ("changes", "line"),
     [
         ({"scrub_since": 0, "scrub_percent": 0}, "  checked    nothing yet"),
-        ({"scrub_percent": 40}, "  checked    40 % since 2026-01-01T00:00:00Z"),
-        ({"scrub_damaged": 2}, "  checked    all, done 2026-01-02T00:00:00Z, 2 blocks damaged"),
+        ({"scrub_percent": 40}, f"  checked    40 % since {show_moment(CARED.scrub_since)}"),
+        ({"scrub_damaged": 2}, f"  checked    all, done {show_moment(CARED.scrub_finished)}, 2 blocks damaged"),
         ({"binned": 1, "binned_size": 999}, "  bin        1 block, 999 B"),
         (
             {"binned": 1, "binned_size": 999, "hindrance": "it rains"},
@@ -181,7 +181,8 @@ def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> No
 
 @pytest.mark.gate
 def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
-    reason = "No node is running, so 1 folder is not being backed up. Start the node with 'capsa up'."
+    reason = "No node is running, so 1 folder is not being backed up. "
+    reason += "Run 'capsa service install', so that the node always runs in the background."
     assert reason not in alone("status")[1][-1]["reasons"]
     (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
     assert reason in alone("status")[1][-1]["reasons"]

@@ -9,28 +9,18 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct
-
 from capsa.api.health.doctor import home_checks
-from capsa.api.health.doctor.network_checks import check_network, look_at_process
+from capsa.api.health.doctor.network_checks import Examination, check_network, look_at_process
 from capsa.api.home.folder import FORMAT, Home, check_access, check_working_folders
 from capsa.api.home.node_factory import default_listen
 from capsa.api.home.settings import settings_or_defaults
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import Process, check_files, check_permissions, check_process, in_app_package
 from capsa.core.health.diagnosis.machine import DiskFacts, check_capacity, check_clock, check_disk
-from capsa.core.health.verdict import Verdict
 from capsa.errors import CapsaError, HomeError
 from capsa.platform.machine.app_data import place_in_package
 
 _CLOCK: Final = "clock"
-
-
-class Examination(Struct, frozen=True):
-    """All findings, and the verdict on the files if a node could give one."""
-
-    findings: list[Finding]
-    verdict: Verdict | None = None
 
 
 def check_is_home(root: Path) -> None:
@@ -95,11 +85,11 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
             )
         )
         return Examination(found.all)
-    verdict = None
+    network = Examination([])
     with found.checking("network"):
-        findings, verdict = await check_network(root, disk)
-        found.add(*findings)
-    return Examination(found.all, verdict)
+        network = await check_network(root, disk)
+        found.add(*network.findings)
+    return Examination(found.all, network.verdict, network.is_standalone)
 
 
 def _permissions(root: Path) -> Finding:

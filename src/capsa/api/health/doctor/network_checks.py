@@ -9,6 +9,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
+from msgspec import Struct
+
 from capsa.api.health.doctor.home_checks import newest_file
 from capsa.api.health.verdict import assess
 from capsa.api.home.builds import this_build
@@ -17,6 +19,7 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.router import ask_router
 from capsa.api.home.running_node import link_to_node
+from capsa.api.members.standalone import is_standalone
 from capsa.api.targets.listing import ask_targets
 from capsa.client.link import HomeLink
 from capsa.client.members import read_roster
@@ -47,6 +50,16 @@ SETTLE_SECONDS: Final = 3.0
 _PEERS_PROBED_MAX: Final = 8
 
 
+class Examination(Struct, frozen=True):
+    """The results of the checks of `doctor`."""
+
+    findings: list[Finding]
+    verdict: Verdict | None = None
+    """The health status; None if no node could determine it."""
+    is_standalone: bool = False
+    """Whether this computer is known to be used without a network."""
+
+
 async def look_at_process(home: Home) -> Process:
     """Find out which process uses the home."""
     with closing(link_to_node(home)) as link:
@@ -70,7 +83,7 @@ def _holder(home: Home) -> str | None:
         return None
 
 
-async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Finding], Verdict]:
+async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
     """Check what only a node can tell, and return its verdict; raises what keeps it from telling."""
     async with asyncio.timeout(NETWORK_SECONDS) as patience, connect_home(root, settle=SETTLE_SECONDS) as connection:
         link = connection.link
@@ -104,7 +117,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
         findings += await _successions(connection)
         patience.reschedule(None)  # a million files take their time
         verdict = (await assess(connection, None)).verdict
-        return [*findings, *verdict.findings], verdict
+        return Examination([*findings, *verdict.findings], verdict, await is_standalone(connection))
 
 
 async def _without_secret(link: HomeLink) -> Sequence[NamedNode]:

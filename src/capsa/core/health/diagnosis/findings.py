@@ -23,6 +23,7 @@ class Level(StrEnum):
 
 
 _ORDER = list(Level)
+_NETWORK_CHECKS = frozenset(("node", "port", "addresses", "capacity", "peers", "membership"))
 
 
 class Finding(Struct, frozen=True):
@@ -46,3 +47,8 @@ class Finding(Struct, frozen=True):
 def worst(findings: Iterable[Finding]) -> Level:
     """Return the worst level among these; `OK` if there are none."""
     return max((finding.level for finding in findings), key=_ORDER.index, default=Level.OK)
+
+
+def without_network(findings: Iterable[Finding]) -> list[Finding]:
+    """Leave out the findings that matter only in a network. Errors stay, because they decide the exit status."""
+    return [one for one in findings if one.name not in _NETWORK_CHECKS or one.level is Level.ERROR]

@@ -151,7 +151,7 @@ def check_clock(now: float, *, newest_file: float = 0.0, ahead: Sequence[float] 
             remedy,
         )
     if not ahead:
-        return Finding("clock", Level.OK, "The clock of this computer seems right; no other node was asked.")
+        return Finding("clock", Level.OK, "The clock of this computer seems right.")
     return Finding(
         "clock", Level.OK, f"The clock of this computer is within {_span(SKEW_SECONDS_NOTABLE)} of the others."
     )

@@ -150,7 +150,8 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 Level.WARNING,
                 f"{count_of(len(peers), 'other node')} cannot hold the {copies} copies that this network wants.",
                 at_terminal(
-                    "Invite more members with `capsa invite`, or store files with fewer copies (`capsa put --copies`)."
+                    "Invite more members with `capsa invite`, or ask for fewer copies with `capsa copies {others}`.",
+                    others=len(peers),
                 ),
             )
         )

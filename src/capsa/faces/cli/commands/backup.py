@@ -332,7 +332,7 @@ def _summary(
     made = done.snapshot
     kind = "Partial snapshot" if made.partial else "Imported snapshot" if made.imported else "Snapshot"
     copies = done.remote_copies
-    verb = "sent" if copies and copies.durable > copies.offline else "stored"
+    verb = "sent" if outlook.others and copies and copies.durable > copies.offline else "stored"
     lines = [
         f"{done.key}: {counts}; {show_size(done.sent)} {verb} in {seconds:.1f} s",
         f"{kind} {made.id[:ID_SHOWN]}: "
@@ -341,6 +341,8 @@ def _summary(
     ]
     if not (outlook.others or done.targets):
         lines.append("Stored on this computer only. Add a destination with '--to DISK' or 'capsa invite'.")
+    elif outlook.has_only_same_disk and not outlook.others and done.exit_code == Exit.FEWER_COPIES:
+        lines.append(outlook.advise_without_members().text)
     elif copies and outlook.others:
         rest = f"; {outlook.explain(copies.wanted)}" if done.exit_code == Exit.FEWER_COPIES else ""
         rest = f"; no space for more at {join(done.full)}, see 'capsa status'" if done.full else rest

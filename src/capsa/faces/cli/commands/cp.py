@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.moves import CopiedDetails, copy_or_move
 from capsa.core.files.names import SEPARATOR, as_key
 from capsa.core.text.quantities import count_of, show_size
@@ -61,8 +62,8 @@ async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) ->
         raise UsageError("With several sources, the destination must be a folder.", "End the last path with a slash.")
     if len(sources) > 1 and version is not None:
         raise UsageError("--version is for one file.", "Copy versions one file at a time.")
-    report = _MoveReport(screen, "moved" if move else "copied")
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        report = _MoveReport(screen, "moved" if move else "copied", await ask_outlook(connection))
         for source in sources:
             try:
                 async for file in copy_or_move(
@@ -84,9 +85,10 @@ async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) ->
 class _MoveReport(Report):
     """Prints each file that is copied or moved."""
 
-    def __init__(self, screen: Screen, done: str) -> None:
+    def __init__(self, screen: Screen, done: str, outlook: CopyOutlook) -> None:
         super().__init__(screen)
         self._done = done
+        self._outlook = outlook
 
     def add(self, file: CopiedDetails) -> None:
         """Print one file."""
@@ -106,12 +108,13 @@ class _MoveReport(Report):
         )
         what = "is already at" if file.unchanged else f"{self._done} to"
         versions = "" if file.versions == 1 else f", {count_of(file.versions, 'version')}"
-        copies = show_copies(file.copies, file.away)
-        self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}, {copies}")
+        copies = f", {show_copies(file.copies, file.away)}" if self._outlook.others else ""
+        self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}{copies}")
 
     def sum_up(self) -> None:
         """Print many files in one line."""
         if self._files[self._done] > 1:
             self._screen.say(f"{count_of(self._files[self._done], 'file')} {self._done}; {show_size(self._size)}")
         if self._short:
-            self._screen.note("The node makes the missing copies when more members are online.")
+            advice = self._outlook.advise_without_members()
+            self._screen.note(advice.text or "The node makes the missing copies when more members are online.")

@@ -14,7 +14,7 @@ from typing import Final
 
 from capsa.api.health.doctor.checks import check_is_home, examine
 from capsa.api.health.doctor.index_rebuild import rebuilding
-from capsa.core.health.diagnosis.findings import Finding, Level, worst
+from capsa.core.health.diagnosis.findings import Finding, Level, without_network, worst
 from capsa.core.health.files import Safety
 from capsa.core.health.verdict import Verdict
 from capsa.core.text.quantities import count_of
@@ -40,13 +40,14 @@ EXPLANATION: Final = (
 )
 EXAMPLES: Final = (
     ("capsa doctor", "check the data directory, clock, disk, ports and peers"),
-    ("capsa doctor > report.txt", "write a report for somebody who helps you; it contains no secrets"),
+    ("capsa doctor --verbose > report.txt", "write a report for somebody who helps you; it contains no secrets"),
     ("capsa doctor --rebuild", "rebuild the block index while the node is stopped, and list damaged blocks"),
     ("capsa doctor --self-test", "test files, locks, processes, a backup and a restore; needs no data directory"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--verbose", action="store_true", help="show the checks of the network even without members")
     instead = parser.add_mutually_exclusive_group()
     instead.add_argument("--rebuild", action="store_true", help="rebuild the block index; the node must be stopped")
     instead.add_argument("--self-test", action="store_true", help="test capsa on this system, in a temporary folder")
@@ -65,6 +66,8 @@ def main(options: Namespace, screen: Screen) -> Exit:
     findings, verdict = examination.findings, examination.verdict
     checks = _as_json(findings)
     screen.document({"checks": checks, "worst": worst(findings), "files": verdict and verdict_as_json(verdict)})
+    if examination.is_standalone and not options.verbose:
+        findings = without_network(findings)
     for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
         screen.drawn(line)
     for text in _conclude(findings, verdict):

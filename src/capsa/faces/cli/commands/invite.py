@@ -17,7 +17,10 @@ from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "An invite can be used once, by anyone who has it, so send it over a private channel. You do not have to be "
-    "online when it is used, because any member's node can accept the new member."
+    "online when it is used, because any member's node can accept the new member.\n\n"
+    "To back up with a friend, first start your node with 'capsa up --map-port on', which also asks your router to "
+    "forward its port. Then create an invite in a second terminal. Your friend runs 'capsa join' and 'capsa up'. "
+    "'capsa copies' shows and changes on how many other computers your files are stored."
 )
 EXAMPLES: Final = (
     ("capsa invite", "print an invite for one person, valid for two days"),
@@ -40,6 +43,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.document(made)
     screen.result(made.invite)
     screen.note(f"This invite lets one person join within {show_seconds(seconds)}. Send it over a private channel.")
+    if copies == 1:  # `init` chooses that number without asking
+        more = advise("Your files get one remote copy. Once two friends have joined, `capsa copies 2` adds another.")
+        screen.note(more.text)
     screen.note(advise("The person installs capsa, runs `capsa join`, and pastes the invite.").text)
     if not copies:
         screen.note(advise("Your files are not copied to other computers. To change that, run `capsa copies 1`.").text)

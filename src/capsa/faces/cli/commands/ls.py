@@ -90,11 +90,19 @@ async def main(options: Namespace, screen: Screen) -> None:
             nothing = nothing_under(prefix)
             context.link.gaps.explain(nothing, with_silent=False)  # every listing ends with their names
             screen.note(f"{nothing.message} {nothing.hint}")
+        advice = await _advise_on_copies(context) if lacking else ""
     warn_of_conflicts(screen, first_conflict, conflicts)
     if lacking:
-        screen.note(f"{count_of(lacking, 'file lacks', 'files lack')} copies: 'capsa wait' waits for them.")
+        files = count_of(lacking, "file lacks", "files lack")
+        screen.note(f"{files} copies. {advice}" if advice else f"{files} copies: 'capsa wait' waits for them.")
     if away:
         screen.note(show_absent_holders(away.values()))
+
+
+async def _advise_on_copies(context: HomeConnection) -> str:
+    from capsa.api.copies.outlook import ask_outlook  # here, since most listings lack no copies
+
+    return (await ask_outlook(context)).advise_without_members().text
 
 
 async def _show_folders(context: HomeConnection, path: str, screen: Screen) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.api.copies.outlook import ask_outlook
 from capsa.api.snapshots.create import make_snapshot
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, show_size
@@ -34,12 +35,15 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     """Make a snapshot of a folder, or of everything."""
     async with at_home(options, keys=True, members=True) as context:
         made = await make_snapshot(context, options.prefix, options.name)
+        advice = (await ask_outlook(context)).advise_without_members()
     screen.document(snapshot_as_json(made))
     screen.say(f"{count_of(made.files, 'file')}, {show_size(made.size)} in the snapshot {made.id[:ID_SHOWN]}")
     if made.damaged:
         screen.note("Some of its data is lost. 'capsa verify' names the files.")
         return Exit.INTEGRITY
     if made.lacking:
-        screen.note("Incomplete until all copies are made: the node does that, and 'capsa wait' waits for it.")
+        screen.note(
+            advice.text or "Incomplete until all copies are made: the node does that, and 'capsa wait' waits for it."
+        )
         return Exit.FEWER_COPIES
     return None

@@ -7,6 +7,8 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
+from capsa.advice import advise
+from capsa.api.copies.outlook import ask_outlook
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
@@ -25,7 +27,7 @@ from capsa.faces.cli.versions import ID_SHOWN
 
 EXPLANATION: Final = (
     "Other commands select a snapshot by its id, time or name with --at WHEN.\n\n"
-    "A snapshot is 'incomplete' if some of its files had too few copies when it was created, and 'partial' if the "
+    "A snapshot is 'incomplete' if some of its files still have too few copies, and 'partial' if the "
     "backup could not read every file. A snapshot named 'before a large change' is pinned: no keep rule forgets it "
     "until you run 'capsa acknowledge'. A 'damaged' snapshot cannot be restored completely, and 'capsa verify' lists "
     "its lost files."
@@ -50,9 +52,14 @@ async def main(options: Namespace, screen: Screen) -> None:
         there_are_some = shown or (folder and await list_snapshots(context))
         names = {} if screen.json else await names_of_devices(context)
         targets = await ask_targets(context) if any(one.damaged or one.unchecked for one in shown) else ()
+        is_incomplete = any(one.lacking and not (one.damaged or one.unchecked) for one in shown)
+        outlook = await ask_outlook(context) if is_incomplete else None
     for snapshot in shown:
         screen.document(snapshot_as_json(snapshot))
         screen.result(snapshot_as_text(snapshot, names))
+    if outlook is not None:
+        reason = outlook.advise_without_members() or advise("`capsa status` says why.")
+        screen.note(f"An incomplete snapshot has too few copies. {reason}")
     if unchecked := [line for line in targets if any(line.name in one.unchecked for one in shown)]:
         where = join([line.name for line in unchecked])
         screen.note(one_line(f"Some data is on no computer, and may be on {where}. {advise_check(unchecked)}"))

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import sys
 import textwrap
-from argparse import Namespace
-from collections.abc import Sequence
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from functools import partial
 from typing import Final
 
 from msgspec.structs import asdict, astuple
@@ -18,7 +20,7 @@ from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, m
 from capsa.core.health.diagnosis.network import check_router, describe_copies, has_misplaced_files
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import count_of, show_seconds, show_size
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import moment, rfc3339, tell_time
 from capsa.faces.cli.commands.peers import NO_NODE
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Json, Screen, and_more, safe_line, show_name
@@ -26,6 +28,8 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import away_as_json, show_away
 
 _NODES_SHOWN: Final = 3
+_NETWORK_ROWS: Final = frozenset(("node", "copies", "repair", "peers", "reachable", "listens"))
+"""The rows that mean nothing on a computer that is used without a network."""
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
@@ -39,13 +43,18 @@ EXAMPLES: Final = (
 )
 
 
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--verbose", action="store_true", help="show the node and its network even without members")
+
+
 async def main(options: Namespace, screen: Screen) -> None:
     """Show how this node is."""
     async with at_home(options, members=True) as context:
         report = await read_report(context)
     screen.document(_as_json(report, context.clock.now()))
-    screen.result("\n".join(status_lines(report, columns_of(sys.stdout))))
-    if not report.status.running:
+    with_network = options.verbose or not report.is_standalone
+    screen.result("\n".join(status_lines(report, columns_of(sys.stdout), with_network=with_network)))
+    if with_network and not report.status.running:
         screen.note(NO_NODE)
 
 
@@ -61,7 +70,7 @@ def _as_json(report: StatusReport, now: float) -> Json:
             "last_finished": moment_if(care.scrub_finished),
             "damaged": care.scrub_damaged,
         },
-        "keys": _keys(report.keys),
+        "keys": _keys(report.keys, lambda until: rfc3339(until.timestamp())),
         "files": {"safety": status.safety, "sentence": status.sentence, "advice": status.advice},
         "kept": [_folder_as_json(folder) for folder in status.kept],
         "watched": [_folder_as_json(folder) for folder in status.watched],
@@ -73,9 +82,9 @@ def _folder_as_json(folder: KeptFolder | WatchedFolder) -> Json:
     return asdict(folder) | {"problem": folder.problem or None, "slower": folder.slower or None}
 
 
-def status_lines(report: StatusReport, width: int) -> list[str]:
+def status_lines(report: StatusReport, width: int, *, with_network: bool = True) -> list[str]:
     """Format how a node is: the verdict, and the figures."""
-    status, peers = report.status, report.status.peers
+    status, peers, now = report.status, report.status.peers, report.status.as_of
     joined = int(status.copied.joined.timestamp()) if status.copied.joined else 0
     facts = (
         ("to do", safe_line(status.advice)),
@@ -83,19 +92,19 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
         *(_bucket(status.bucket) if status.bucket else ()),
         ("copies", _copies(report)),
-        ("paused", f"sends no copies until {rfc3339(status.paused_until.timestamp())}" if status.paused_until else ""),
+        ("paused", f"sends no copies until {tell_time(now, status.paused_until)}" if status.paused_until else ""),
         ("repair", _repair(status.repair)),
         ("bin", _bin(report.care)),
         ("recovery", _way_back(status.shortest_bin_days)),
-        ("checked", _scrub(report.care)),
+        ("checked", _scrub(report.care, now) if with_network or report.care.scrub_since else ""),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
         ("reachable", _reachable(status)),
         ("router", _router(status.router)),
-        ("keys", _keys(report.keys)),
-        *(("keeps", _kept(folder)) for folder in status.kept),
+        ("keys", _keys(report.keys, partial(tell_time, now))),
+        *(("keeps", _kept(folder, now)) for folder in status.kept),
         *(("backup", safe_line(backup.sentence)) for backup in status.backups),
         *(("watches", _watched(folder)) for folder in status.watched),
-        ("drill", f"passed {rfc3339(status.drilled.timestamp())}" if status.drilled else ""),
+        ("drill", f"passed {tell_time(now, status.drilled)}" if status.drilled else ""),
         ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
         ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),
         *(("target", safe_line(f"{target.name}: {target.sentence}")) for target in status.targets),
@@ -110,9 +119,11 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
             _nodes(status.waits_for, " to connect with a current capsa; until then, older formats are used"),
         ),
     )
-    lines = textwrap.wrap(safe_line(f"{status.health}: {status.sentence}"), width, subsequent_indent="  ")
+    level = f"{status.health}: " if with_network or status.health != "alone" else ""
+    lines = textwrap.wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")
     for name, fact in facts:  # an empty one gives no line
-        lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
+        if with_network or name not in _NETWORK_ROWS:
+            lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
     return lines
 
 
@@ -141,9 +152,9 @@ def _router(router: Router | None) -> str:
     return safe_line(f"{finding.message} {finding.remedy}")
 
 
-def _kept(folder: KeptFolder) -> str:
+def _kept(folder: KeptFolder, now: datetime) -> str:
     """Say when a folder was stored last, and why not since, or not at once."""
-    last = f"stored {rfc3339(folder.last.timestamp())}" if folder.last else "not stored yet"
+    last = f"stored {tell_time(now, folder.last)}" if folder.last else "not stored yet"
     failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
     problem = f"; the last try failed: {folder.problem}" if folder.problem else ""
     return safe_line(f"{folder.folder}: {last}{failed}{problem}{_slower(folder.slower)}")
@@ -205,19 +216,19 @@ def _way_back(days: int | None) -> str:
     return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
 
 
-def _scrub(care: NodeCare) -> str:
+def _scrub(care: NodeCare, now: datetime) -> str:
     """Say how much of the stored data was read again and checked."""
     if not care.scrub_since:
         return "nothing yet"
     found = f", {count_of(care.scrub_damaged, 'block')} damaged" if care.scrub_damaged else ""
     if care.scrub_percent == 100:
-        return f"all, done {rfc3339(care.scrub_finished)}{found}"
-    return f"{care.scrub_percent} % since {rfc3339(care.scrub_since)}{found}"
+        return f"all, done {tell_time(now, moment(care.scrub_finished))}{found}"
+    return f"{care.scrub_percent} % since {tell_time(now, moment(care.scrub_since))}{found}"
 
 
-def _keys(keys: KeysState | None) -> str:
+def _keys(keys: KeysState | None, show_time: Callable[[datetime], str]) -> str:
     if keys is None:
         return "unreadable"
     if keys.until is not None:
-        return f"unlocked until {rfc3339(keys.until.timestamp())}"
+        return f"unlocked until {show_time(keys.until)}"
     return "locked" if keys.passphrase else "open"
