@@ -33,7 +33,7 @@ def show_added(added: AddedTarget, screen: Screen) -> None:
     if added.new:
         so_far = f" That includes the {show_size(added.size)} that are stored already." if added.size else ""
         screen.note(
-            safe_line(f"All files of this computer go to the target {target.name} from now on, encrypted.{so_far}")
+            safe_line(f"All backups of this computer go to the target {target.name} from now on, encrypted.{so_far}")
         )
         screen.document({"target": target})
     if target.same_disk and target.present:

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.gate
 @pytest.mark.parametrize("local_copy", ["yes", pytest.param("no", marks=pytest.mark.full)])
 def test_every_snapshot_comes_back_from_a_copy_of_the_disk_with_the_words_alone(ann, local_copy):
     first = ann.backup("--to", ann.usb, "--local-copy", local_copy)
-    assert "All files of this computer go to the target" in first.stderr
+    assert "All backups of this computer go to the target" in first.stderr
     nights = {first.last["snapshot"]["id"]: read(ann.docs)}
     write(ann.docs, {"note": "second", "new": film("new")})
     (ann.docs / "sub" / "film").unlink()
