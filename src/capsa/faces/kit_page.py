@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import segno
 
 _STYLE: Final = """
-@page { margin: 10mm 16mm; }
+@page { margin: 12mm 16mm; }
 * { box-sizing: border-box; }
 html { background: #fff; color: #111; }
 body { font: 10pt/1.3 Georgia, "Times New Roman", serif; max-width: 190mm; margin: 0 auto; padding: 1em; }
@@ -32,7 +32,7 @@ code, pre, .words, .facts td { font-family: "DejaVu Sans Mono", Menlo, Consolas,
 .card p { font-size: 9pt; }
 .card pre { margin: 0; line-height: 1.22; overflow-x: auto; }
 ol { margin: .3em 0; padding-left: 1.4em; }
-@media print { body { max-width: none; padding: 0; } }
+@media print { body { max-width: none; padding: 0; font-size: 9pt; } }
 @media screen and (max-width: 47em) {
   .card { grid-template-columns: minmax(0, 1fr); }
   .words tr { display: grid; grid-template-columns: 1fr 1fr; }

@@ -43,8 +43,8 @@ LOST: Final = (
 )
 """The steps after the loss of a computer: an explanation, and the command for it."""
 AT_A_TERMINAL: Final = (
-    ("capsa recover --from DISK", "with your backup disk; it asks for the words"),
-    ("capsa recover --kit FILE", "or from members; FILE has words and card: delete it"),
+    ("capsa recover --from DISK", "with a backup disk; without one, use the next line"),
+    ("capsa recover --kit FILE", "FILE has the words and the card; then delete it"),
     ("capsa resume", "lists your backed-up folders, to restore them"),
     ("capsa get -r . -o WHERE", "fetches all your files"),
     ("capsa up", "keeps the new node running"),

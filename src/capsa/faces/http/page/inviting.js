@@ -22,7 +22,7 @@ The invite is only for you. It works once, until ${day(expires)}:
 ${invite}
 `;
 
-export const INSTALL_NOTE = "The person needs capsa, too. The message offers that you send the program, and the Install guide from its manual.";
+export const INSTALL_NOTE = "If the person does not have capsa yet, also send the program, and the Install guide from its manual.";
 
 // Copy a text; where the browser copies nothing by itself, as without a safe connection, mark it in `field`.
 export async function copyText(text, field) {
@@ -62,7 +62,7 @@ function show(place, made) {
   const field = h("textarea", { readonly: true, rows: 4, "aria-label": "The invite", onfocus: () => field.select() }, invite);
   const code = h("div", { class: "code" });
   const file = URL.createObjectURL(new Blob([`${invite}\n`], { type: "text/plain" }));
-  place.replaceChildren(made.warning ? warning(made.warning) : "", h("div", { class: "invite" }, code, h("div", {}, field,
+  place.replaceChildren(made.warning ? warning(made.warning, "For another household, have your router forward a port (see Router under Settings), and then make another invite.") : "", h("div", { class: "invite" }, code, h("div", {}, field,
     h("div", { class: "actions note" },
       button("Copy as a message", () => copyText(inviteMessage(made), field), { look: "primary" }),
       navigator.share && button("Send", () => navigator.share({ text: inviteMessage(made) }).catch(() => {}), { picture: "share" }),
