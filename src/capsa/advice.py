@@ -11,11 +11,12 @@ command, whatever characters it has, and can never add a command.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from itertools import takewhile
 from typing import Final, LiteralString, TypeAlias
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.shell import quote_all
 
@@ -28,7 +29,9 @@ class Remedy(Struct, frozen=True):
     action: str
     """The name of the command, with its subcommand, such as `target sync`."""
     arguments: tuple[str, ...] = ()
-    """The command's operands and options, unquoted. The user has to replace placeholders such as `DIR`."""
+    """The command's operands and options, unquoted."""
+    placeholders: tuple[str, ...] = ()
+    """The `arguments` that the user has to replace, such as `DIR`."""
 
     @property
     def words(self) -> tuple[str, ...]:
@@ -58,7 +61,7 @@ class Advice(Struct, frozen=True):
 
     def edited(self, edit: Callable[[str], str]) -> Advice:
         """Return a copy in which `edit` was applied to both wordings, and to every argument of the remedies."""
-        remedies = tuple(Remedy(one.action, tuple(map(edit, one.arguments))) for one in self.remedies)
+        remedies = tuple(replace(one, arguments=tuple(map(edit, one.arguments))) for one in self.remedies)
         return Advice(edit(self.text), edit(self.web), remedies)
 
     def __str__(self) -> str:
@@ -135,11 +138,15 @@ def _bind(command: str, values: Mapping[str, object]) -> Remedy:
                 arguments.append((f"{option}={value}", False))
             else:
                 arguments += [(option, False), (value, False)]
+    return Remedy(" ".join(action), _in_order(arguments), tuple(filter(str.isupper, words)))
+
+
+def _in_order(arguments: Sequence[tuple[str, bool]]) -> tuple[str, ...]:
+    """Return a command's arguments, with the operands moved behind `--` if one would be taken for an option."""
     operands = [word for word, is_operand in arguments if is_operand]
-    if any(operand.startswith("-") for operand in operands):  # it would be taken for an option
-        others = [word for word, is_operand in arguments if not is_operand]
-        return Remedy(" ".join(action), (*others, "--", *operands))
-    return Remedy(" ".join(action), tuple(word for word, _ in arguments))
+    if any(operand.startswith("-") for operand in operands):
+        return (*(word for word, is_operand in arguments if not is_operand), "--", *operands)
+    return tuple(word for word, _ in arguments)
 
 
 def _words_of(value: object) -> list[str]:

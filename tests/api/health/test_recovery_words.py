@@ -19,7 +19,7 @@ async def test_files_are_not_safe_until_the_words_were_shown_or_a_second_compute
         await ann.write("a", b"a")
         health, status = await ann.health(), await ann.status()
         assert (health.safety, status.health) == ("working", "degraded")
-        assert "never shown" in health.sentence and "'capsa kit'" in health.advice
+        assert "not saved yet" in health.sentence and "'capsa kit'" in health.advice
         await (ann.kit() if remedy == "kit" else house.recover("laptop"))
         assert ((await ann.health()).safety, (await ann.health()).advice) == ("safe", "")
 

@@ -96,7 +96,9 @@ async def check_backup_folder(connection: HomeConnection, folder: str) -> list[s
 async def check_overlaps(connection: HomeConnection, patience: float | None) -> list[Finding]:
     """Return the findings on keys for one folder; the snapshots are read for `patience` seconds at most."""
     if keys := [key for key in _writing_keys(connection) if key.folder]:
-        remedy = advise("Remove that key with `capsa access remove`, and give its program a folder outside the backup.")
+        remedy = advise(
+            "Remove that key with `capsa access remove NAME`, and give its program a folder outside the backup."
+        )
         with suppress(CapsaError, TimeoutError):  # other findings report a catalog that cannot be read
             async with asyncio.timeout(patience):
                 overlaps = _pair(keys, await find_backed_up(connection))

@@ -100,7 +100,7 @@ def read_manifest(folder: Path) -> Manifest | None:
         raise HomeError(
             f"{path} is damaged, or was written by a newer capsa.",
             at_terminal(
-                "Update capsa, or stop each node with `capsa --home DIR stop` and delete the cluster's files by hand."
+                "Update capsa, or stop each node with `capsa stop --home DIR` and delete the cluster's files by hand."
             ),
         )
     return manifest

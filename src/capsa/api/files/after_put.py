@@ -234,7 +234,7 @@ def _check(folder: StoredFolder, gone: int, files: int, limit: MirrorLimit) -> N
     if gone > FEW and folder.is_empty:
         raise RefusedError(
             f"{name} is empty, but {count_of(gone, 'file')} came from it, so --mirror removed nothing.",
-            "Is its disk mounted?" + at_terminal("`capsa rm -r` removes what is stored."),
+            "Is its disk mounted?" + at_terminal("`capsa rm -r FOLDER` removes what is stored."),
         )
     if gone > limit.most(files):
         raise RefusedError(

@@ -265,7 +265,9 @@ async def _check_may_remove_from(connection: HomeConnection, folder: str) -> Non
     if backups := sorted(one for one in await find_backed_up(connection) if overlap(one, folder)):
         raise RefusedError(
             f"Added files are not removed from {folder}, because the backup {backups[0]} mirrors a folder on a disk.",
-            at_terminal("Restore that folder with `capsa restore --at WHEN --delete`, or leave out --remove-added."),
+            at_terminal(
+                "Restore that folder with `capsa restore FOLDER --at WHEN --delete`, or leave out --remove-added."
+            ),
         )
 
 

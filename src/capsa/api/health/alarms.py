@@ -70,7 +70,10 @@ class Alarms:
         """Ask the node how it is, and `look` at that."""
         async with watch_node(self._root) as connection:
             verdict = (await assess(connection, None)).verdict
-        await self.look(verdict.problems, passed_s, verdict)
+        await self.look(self._problems_of(verdict), passed_s, verdict)
+
+    def _problems_of(self, verdict: Verdict) -> Mapping[Problem, str]:
+        return verdict.problems
 
     async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
         """Note what is wrong, after the node ran for so many seconds, and run the command for what is to be told."""
@@ -126,6 +129,9 @@ class DesktopAlarms(Alarms):
     _name = "the desktop's notification"
     _file = "notified.json"
     _retry_s = 3600.0  # the screen may be locked at this time of every day
+
+    def _problems_of(self, verdict: Verdict) -> Mapping[Problem, str]:
+        return verdict.web_problems
 
     def _words(self, alarm: Alarm) -> Sequence[str]:
         return notification(self._command[0], alarm)

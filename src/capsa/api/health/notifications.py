@@ -19,7 +19,6 @@ from capsa.api.home.settings import HomeSettings
 from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.web.endpoint import was_opened_here
 from capsa.core.health.alarms import Alarm, AlarmEvent
-from capsa.core.text.advice import plain_message
 from capsa.platform.desktop import Urgency, find_notifier, notification_command
 from capsa.platform.terminal import without_window
 
@@ -78,6 +77,6 @@ async def look_in_process(root: Path, to: str | Destinations, passed_s: float) -
 
 def notification(program: str, alarm: Alarm) -> list[str]:
     """Return the command that shows an alarm. A problem stays on the screen until it is clicked, where that can be."""
-    is_over, text = alarm.event is AlarmEvent.OVER, plain_message(" ".join(alarm.message.split()))[:_LENGTH_MAX]
+    is_over, text = alarm.event is AlarmEvent.OVER, " ".join(alarm.message.split())[:_LENGTH_MAX]
     title = "capsa: a problem is resolved" if is_over else "capsa: your files need attention"
     return notification_command(program, title, text, Urgency.LOW if is_over else Urgency.CRITICAL)

@@ -96,7 +96,8 @@ def read_credentials(path: str) -> Credentials:
         raise UsageError(
             "The bucket's credentials are missing.",
             advise(
-                "Name a file with `capsa up --store-credentials`, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+                "Name a file with `capsa up --store-credentials FILE`, or set AWS_ACCESS_KEY_ID and "
+                "AWS_SECRET_ACCESS_KEY.",
                 web="Name the file with the access key.",
             ),
         )

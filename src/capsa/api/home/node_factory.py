@@ -142,7 +142,7 @@ def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | No
             raise HomeError(
                 "This data directory's store is in a bucket, but capsa.toml does not name it.",
                 advise(
-                    "Name the bucket again with `capsa up --store`. To start with an empty store on this disk, "
+                    "Name the bucket again with `capsa up --store URL`. To start with an empty store on this disk, "
                     "delete store/ in the data directory.",
                     web="To start with an empty store on this disk, delete store/ in the data directory.",
                 ),

@@ -58,7 +58,7 @@ class CatalogLostError(NotFoundError):
         super().__init__(
             "A part of your catalog is damaged or lost on every computer.",
             at_terminal(
-                "If this lasts, stop the node and run `capsa --home NEW recover --replaces NAME` with this "
+                "If this lasts, stop the node and run `capsa recover --home NEW --replaces NAME` with this "
                 "computer's name: the new data directory reads the rest, and earlier catalogs."
             ),
         )

@@ -284,7 +284,7 @@ class LinkClashError(ClashError):
         super().__init__(key, other)
         self.message = f"{key} is a link now, but files are stored below it: they are kept."
         self.hint = at_terminal(
-            "Store the folder that it leads to with --as {key}, or move them to the bin with `capsa rm -r`.",
+            "Store the folder that it leads to with --as {key}, or move them to the bin with `capsa rm -r FOLDER`.",
             key=quote(key),
         )
         self.args = (self.message,)

@@ -193,7 +193,7 @@ def _decide(
         before.check_whole("Nothing can be removed now")
     if len(transaction.ended) + sum(isinstance(one, VersionEntry) for one in edit.ended) > VERSIONS_MAX:
         raise BusyError(
-            f"{change.key} has too many versions to remove at once.", advise("Try again, or use `capsa rm`.")
+            f"{change.key} has too many versions to remove at once.", advise("Try again, or use `capsa rm PATH`.")
         )
     return edit
 

@@ -106,7 +106,7 @@ class LastingBlocks:
             raise IntegrityError(
                 "A block of this file is lost: no node of the network has it.",
                 "If you have the file elsewhere, put it again."
-                + at_terminal("`capsa history` lists its other versions."),
+                + at_terminal("`capsa history PATH` lists its other versions."),
             ) from None
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:

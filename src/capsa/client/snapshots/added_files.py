@@ -60,7 +60,7 @@ async def remove_added(
     reasons = await _find_reasons_to_keep(today, past, before, added) if added else {}
     for key, reason in reasons.items():
         yield Removed(
-            key, error=RefusedError(f"{key} stays: {reason}.", advise("Check it, and remove it with `capsa rm`."))
+            key, error=RefusedError(f"{key} stays: {reason}.", advise("Check it, and remove it with `capsa rm PATH`."))
         )
     if chosen := {view.key: version_id(view.versions[0]) for view in added if view.key not in reasons}:
         await confirm(list(chosen))

@@ -48,7 +48,10 @@ class CopyOutlook(Struct, frozen=True):
         if not self.others:
             return "stored on this computer only: add a destination with 'capsa target add DISK' or 'capsa invite'"
         if self.others < wanted:
-            return f"the missing copies need more computers: run 'capsa invite', or 'capsa copies {self.others}'"
+            return advise(
+                "the missing copies need more computers: run `capsa invite`, or `capsa copies {number}`.",
+                number=self.others,
+            ).text.removesuffix(".")
         if not self.is_serving:
             return "'capsa up' makes the missing copies"
         if self.online < wanted:

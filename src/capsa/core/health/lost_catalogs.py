@@ -15,7 +15,7 @@ from capsa.core.text.quantities import join
 LOST_CATALOG: Final = "lost catalog"
 """The name of the finding."""
 _REMEDY: Final = advise(
-    "If a disk or a bucket has the missing backups, add it with `capsa target add`, and run `capsa repair`. "
+    "If a disk or a bucket has the missing backups, add it with `capsa target add DISK`, and run `capsa repair`. "
     "Otherwise accept the loss with `capsa acknowledge --lost-catalogs`.",
     web="If a disk or a bucket has the missing backups, add it under Backups. Otherwise choose Accept the loss there.",
 )

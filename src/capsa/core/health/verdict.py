@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import advise
+from capsa.advice import Advice, advise, join_advice
 from capsa.core.copies.grades import Grade
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -51,6 +51,13 @@ class HealthFacts(Struct, frozen=True):
     """Whether the recovery words were shown, or a second computer has the keys; None if that was not recorded."""
 
 
+class Notice(Struct, frozen=True):
+    """One message of the health status, with the advice that belongs to this message alone."""
+
+    message: str
+    advice: Advice
+
+
 class Verdict(Struct, frozen=True):
     """How safe the files are, why in a `sentence` or a few, and the `advice` on the worst of it.
 
@@ -68,6 +75,10 @@ class Verdict(Struct, frozen=True):
     findings: tuple[Finding, ...]
     awaits_target: bool = False
     """Whether recent changes stay on this computer alone until an absent or failing target is available again."""
+    notices: tuple[Notice, ...] = ()
+    """What the owner should know, worst first. The files are only called safe here if nothing is wrong."""
+    web_problems: Mapping[Problem, str] = {}
+    """The `problems` as the web UI words them, for desktop notifications."""
 
     @property
     def needs_owner(self) -> bool:
@@ -98,23 +109,39 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     told = sorted(wrong, key=lambda one: (one.name != "catalog", -list(Level).index(one.level)))[:_TOLD_MAX]
     safety = _SAFETIES[told[0].level] if told and files.safety is not Safety.LOST else files.safety
     sentence = " ".join(finding.message for finding in (told if copies in told else (*told, copies)))
+    notices = [_notice_of(one) for one in (*told, copies) if one in wrong or not wrong]
     if (reason := facts.files.pause_reason) is not None:  # not a finding: the files are no less safe for it
-        sentence += f" Scheduled backups, repair and incoming copies are paused, because {reason.cause}."
+        pause = f"Scheduled backups, repair and incoming copies are paused, because {reason.cause}."
+        sentence += f" {pause}"
+        notices.append(Notice(pause, Advice()))
     advice = next((finding.remedy for finding in (*told, copies) if finding.remedy), "")
     if facts.can_recover is None:
-        advice = " ".join(filter(None, (advice, *map(_in_full, reminders))))
+        advice = join_advice(advice, *map(_in_full, reminders)).text
+        notices += map(_notice_of, reminders)
     for conflict in _check_conflicts(facts.files.summary.conflicts):  # all versions are kept, so none is less safe
         sentence, advice = f"{sentence} {conflict.message}", advice or conflict.remedy
         findings += (conflict,)
+        notices.append(_notice_of(conflict))
     findings += tuple(replace(one, level=Level.NOTE) for one in reminders)
     problems = {Problem.COPIES: _in_full(copies)} if files.is_problem else {}
     for finding in wrong:
         if problem := _PROBLEMS.get(finding.name):
-            problems[problem] = f"{problems.get(problem, '')} {_in_full(finding)}".strip()
+            problems[problem] = problems.get(problem, "") + _in_full(finding)
     is_alone = not status.alive and bool(facts.files.others or not facts.files.targets)
-    reasons = [*(["No other node answers."] if is_alone else []), *map(_in_full, wrong)]
+    reasons = [*(["No other node answers."] if is_alone else []), *(_in_full(one).text for one in wrong)]
     health = "alone" if is_alone else "degraded" if wrong else "ok"
-    return Verdict(safety, sentence, advice, health, tuple(reasons), problems, findings, _awaits_target(files))
+    return Verdict(
+        safety,
+        sentence,
+        advice,
+        health,
+        tuple(reasons),
+        {problem: words.text for problem, words in problems.items()},
+        findings,
+        _awaits_target(files),
+        tuple(dict.fromkeys(notices)),
+        {problem: words.web for problem, words in problems.items()},
+    )
 
 
 def _awaits_target(files: FileJudgment) -> bool:
@@ -133,13 +160,17 @@ def _check_conflicts(count: int) -> tuple[Finding, ...]:
 
 def _check_words(can_recover: bool | None) -> tuple[Finding, ...]:
     """Return a finding unless the owner can recover after the loss of this computer."""
-    remedy = advise("Run `capsa kit` to print them.", web="Print them under First steps.")
+    remedy = advise("Run `capsa kit` to print the words.", web="Print the words, or write them down.")
     if can_recover is None:
         message = "Make sure that you have your 24 recovery words: capsa has no record that they were shown."
     else:
-        message = "Your recovery words were never shown: without them, your files are lost with this computer."
+        message = "Your recovery words are not saved yet. Without them, no other computer can open your backup."
     return () if can_recover else (Finding("words", Level.WARNING, message, remedy),)
 
 
-def _in_full(finding: Finding) -> str:
-    return f"{finding.message} {finding.remedy}".strip()
+def _in_full(finding: Finding) -> Advice:
+    return join_advice(finding.message, finding.advice)
+
+
+def _notice_of(finding: Finding) -> Notice:
+    return Notice(finding.message, Advice.of(finding.advice))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import asdict
 
+from capsa.advice import advise
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile, remote_copies
 from capsa.core.members.choices import CopyRule
 from capsa.core.text.quantities import count_of, show_size
@@ -257,7 +258,8 @@ class PutReport(Report):
 def warn_if_lowered(asked: int | None, rule: CopyRule, screen: Screen) -> None:
     """Warn if `--copies` gives a number that the owner has lowered: claims with it cannot be told from older ones."""
     if asked in rule.lowered:
+        remedy = advise("Run `capsa copies {number}` to require {number} again.", number=asked)
         screen.warn(
             f"You have lowered the number of copies from {asked} to {rule.usual}. The nodes try to make {asked}, but "
-            f"stored files count as complete with {rule.usual}. Run 'capsa copies {asked}' to require {asked} again."
+            f"stored files count as complete with {rule.usual}. {remedy}"
         )

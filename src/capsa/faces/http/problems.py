@@ -5,14 +5,14 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 from starlette.requests import Request
 from starlette.responses import Response
 
 from capsa import errors
 from capsa.core.access import DeniedError
-from capsa.core.text.advice import plain_advice, plain_message
 from capsa.errors import CapsaError
+from capsa.faces.http.buttons import Button, buttons_of
 from capsa.faces.http.operations import TooLongError, as_json, is_from_page
 from capsa.faces.http.strictness import PackedError
 
@@ -47,6 +47,8 @@ class Problem(Struct, frozen=True):
     kind: str = "failed"
     retryable: bool = False
     type: str = "about:blank"
+    buttons: tuple[Button, ...] | UnsetType = UNSET
+    """Links to the views in which the `hint` can be followed; only in answers to the web UI."""
 
 
 def problem(status: int, title: str, hint: str = "", kind: str = "failed") -> Response:
@@ -74,8 +76,10 @@ def refuse(error: CapsaError, *, plain: bool = False) -> Response:
 def problem_of(error: CapsaError, *, plain: bool = False) -> Problem:
     """Return what HTTP tells of an error; in `plain` words for the page."""
     status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 500)
-    title, hint = (plain_message(error.message), plain_advice(error.hint)) if plain else (error.message, error.hint)
-    return Problem(title, status, hint, error.kind, error.retryable)
+    if not plain:
+        return Problem(error.message, status, error.hint, error.kind, error.retryable)
+    buttons = buttons_of(error.advice, may_act=False)
+    return Problem(error.message, status, error.advice.web, error.kind, error.retryable, buttons=buttons)
 
 
 async def of_route(request: Request, error: Exception) -> Response:

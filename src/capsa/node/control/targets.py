@@ -236,7 +236,7 @@ class TargetHandlers(Component):
                 "For a second target, add an empty folder."
                 + at_terminal(
                     "To use this place instead of the old one, disconnect the old one or remove it with "
-                    "`capsa target remove`, and add this one without --name."
+                    "`capsa target remove NAME`, and add this one without --name."
                 ),
             )
 
@@ -262,7 +262,7 @@ class TargetHandlers(Component):
                 advise(
                     "To back up to that disk, make a new folder on it, and use that folder. Do so, too, if you have "
                     "made new keys since you used this target. To read its files instead, run "
-                    "`capsa --home DIR recover --from` with a new DIR and the recovery words that the target was "
+                    "`capsa recover --home DIR --from DISK` with a new DIR and the recovery words that the target was "
                     "made with.",
                     web="To back up to that disk, make a new folder on it, and use that folder. Do so, too, if you "
                     "have made new keys since you used this target.",

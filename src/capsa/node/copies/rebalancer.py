@@ -129,7 +129,7 @@ class Rebalancer(Component):
     async def _evict(self, session: Session, message: Evict, payload: memoryview) -> Answer:
         owners = {OwnerId(owner) for owner in message.owners}
         if self._config.owner in owners:
-            raise RefusedError("Your own files cannot be evicted.", at_terminal("`capsa rm` removes files."))
+            raise RefusedError("Your own files cannot be evicted.", at_terminal("`capsa rm PATH` removes files."))
         if owners:
             changed = self.evicted - owners if message.undo else self.evicted | owners
             if len(changed) > LIST_MAX:

@@ -387,5 +387,5 @@ class Site(Component):
 def _replaced() -> BucketRefusedError:
     return BucketRefusedError(
         "The target was emptied, and another target was created in its place.",
-        advise("Remove it with `capsa target remove`. To use the new one, run `capsa target add`."),
+        advise("Remove it with `capsa target remove NAME`. To use the new one, run `capsa target add DISK`."),
     )

@@ -413,7 +413,7 @@ class TargetUpdater(Component):
             raise IntegrityError(
                 "The target keeps its last state, because this computer has lost its newest catalog.",
                 advise(
-                    "Run `capsa doctor`. To recover from the target, use `capsa --home DIR recover --from`.",
+                    "Run `capsa doctor`. To recover from the target, use `capsa recover --home DIR --from DISK`.",
                     web="Run 'capsa doctor'.",
                 ),
             )

@@ -41,7 +41,7 @@ from capsa.stores.targets.directory import AbsentError
 _PATIENCE_SECONDS: Final = 300.0
 """For how long a write waits for all targets together. Its command must get an answer before its own deadline."""
 _ADD_HINT: Final = advise(
-    "Add a target on another disk with `capsa target add`, or invite a member with `capsa invite`."
+    "Add a target on another disk with `capsa target add DISK`, or invite a member with `capsa invite`."
 )
 
 

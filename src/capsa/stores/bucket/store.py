@@ -276,7 +276,7 @@ class BucketStore(SegmentStore):
         if await self._context.run(Lane.DISK, self._keeps_files) and not await self._find_predecessors():
             raise RefusedError(
                 "This node already stores files on its disk, so it cannot change to a bucket.",
-                at_terminal("Create a new data directory for the bucket: `capsa --home DIR join`, or 'recover'."),
+                at_terminal("Create a new data directory for the bucket: `capsa join --home DIR`, or 'recover'."),
             )
 
     async def close(self) -> None:

@@ -31,7 +31,7 @@ _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
 _COPY_SECONDS: Final = 50.0
 """The limit for the descriptor's copy. The drive may still be busy with a bad sector in the descriptor."""
-_OPTIONS: Final = {"'capsa up --store-credentials'": "--credentials", "--store-": "--", "--store ": "the address "}
+_OPTIONS: Final = {"'capsa up --store-credentials FILE'": "--credentials", "--store-": "--", "--store ": "the address "}
 """The options of a store in a bucket that errors name, and those of a target in their place."""
 
 

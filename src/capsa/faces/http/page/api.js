@@ -6,9 +6,9 @@ import { unlock } from "./unlocking.js";
 const STATUS_MS = 14000;
 
 export class Problem extends Error {
-  constructor({ title, hint = "", status = 0, kind = "failed", retryable = false }) {
+  constructor({ title, hint = "", status = 0, kind = "failed", retryable = false, buttons = [] }) {
     super(title);
-    Object.assign(this, { hint, status, kind, retryable });
+    Object.assign(this, { hint, status, kind, retryable, buttons });
   }
 }
 

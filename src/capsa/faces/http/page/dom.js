@@ -48,7 +48,12 @@ export function notify(text, { label, action, kind = "", seconds = action ? 20 :
 }
 
 export const sentences = (problem) => [problem.message, problem.hint].filter(Boolean).join(" ");
-export const notifyProblem = (problem) => notify(sentences(problem), { kind: "bad", seconds: 15 });
+
+// Say what went wrong, with a button for the view in which the node's advice can be followed.
+export function notifyProblem(problem) {
+  const { label, link } = problem.buttons?.find((one) => one.link !== location.hash) ?? {};
+  return notify(sentences(problem), { kind: "bad", seconds: 15, label, action: link && (() => { location.hash = link; }) });
+}
 
 // Return a listener that does some work, says why it failed, and has the views look again.
 export const doing = (work) => () => work().catch(notifyProblem).then(() => dispatchEvent(new Event("capsa:changed")));

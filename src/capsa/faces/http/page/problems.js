@@ -3,6 +3,7 @@
 import { logIn } from "./api.js";
 import { button, h } from "./dom.js";
 import { icon } from "./icons.js";
+import { remedyButton } from "./remedies.js";
 
 const LOOK_EVERY_MS = 2000;
 
@@ -11,7 +12,8 @@ export function showProblem(problem, place, again) {
   if (problem.status === 401) return showWayIn(place, again);
   if (problem.kind === "unreachable" && !problem.status) return showAway(place, again);
   place.replaceChildren(h("section", { class: "problem", role: "alert" }, icon("warning"),
-    h("h1", {}, problem.message), problem.hint && h("p", {}, problem.hint), h("p", {}, button("Try again", again, { picture: "again" }))));
+    h("h1", {}, problem.message), problem.hint && h("p", {}, problem.hint),
+    h("p", {}, button("Try again", again, { picture: "again" }), (problem.buttons ?? []).flatMap((one) => [" ", remedyButton(one)]))));
   return () => {};
 }
 
