@@ -283,6 +283,10 @@ class Backup(Struct, frozen=True):
     problem: str
     sentence: str
     warning: str = ""
+    doubt: str = ""
+    """The reason for the `refusal`, without the command."""
+    restored: bool = False
+    """Whether the folder was restored to `target` completely before its computer was replaced."""
 
 
 class OtherTarget(Struct, frozen=True):
@@ -338,6 +342,8 @@ class Restoration(Struct, frozen=True):
     """Whether a newer backup was passed over, since it could not be read in full."""
     unfinished: bool = False
     """Whether the lost computer never finished a backup of the folder, so that files may be missing."""
+    advice: tuple[Advice, ...] = ()
+    """The `notes`, each with its wording for the web UI and the commands that it recommends."""
 
     @property
     def complete(self) -> bool:
@@ -357,6 +363,8 @@ class Resumption(Struct, frozen=True):
     schedule: str
     notes: tuple[str, ...]
     locked: bool = False
+    advice: tuple[Advice, ...] = ()
+    """The `notes`, each with its wording for the web UI and the commands that it recommends."""
 
 
 class WatchedFolder(Struct, frozen=True):
@@ -557,6 +565,8 @@ class RecoveredHome(Struct, frozen=True):
     """As in `Replacement`."""
     computers: int = 0
     """How many of the owner's other computers answered. Together, they count as one of the members."""
+    advice: tuple[Advice, ...] = ()
+    """The `warnings`, each with its wording for the web UI and the commands that it recommends."""
 
 
 def moment_if(seconds: float) -> datetime | None:

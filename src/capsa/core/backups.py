@@ -13,6 +13,7 @@ from blake3 import blake3
 from msgspec import Meta
 from msgspec.structs import astuple, replace
 
+from capsa.advice import Advice, advise, at_terminal
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import is_sound
@@ -21,7 +22,6 @@ from capsa.core.ids import Buffer
 from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, FolderHistory, FolderRule
 from capsa.core.text.quantities import count_of
 from capsa.errors import FormatError
-from capsa.shell import quote
 
 VERSION: Final = 1
 SETTLED_MAX: Final = 500
@@ -31,6 +31,7 @@ _MARK_SIZE: Final = 8
 _FAILURE_LAG_S: Final = 3600
 _RUN_LAG_S: Final = 6 * 3600
 """A record tells of failures, and of runs, so much later at most: each one makes the catalog grow."""
+_PINNED_IN_WEB_UI: Final = "You can restore the pinned snapshot under Earlier days."
 _NIGHT: Final = 6 * 60
 _UNITS: Final = ((DAY, "day"), (3600, "hour"), (60, "minute"), (1, "second"))
 _SYSTEM: Final = frozenset(
@@ -120,7 +121,8 @@ class AlertUrls(msgspec.Struct, frozen=True, array_like=True):
 class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
     """What a `device` backs up, as it was `written` (Unix seconds). Grows.
 
-    `forget` has the numbers of `KeepRules`. `settled` marks the folders of others that it resumed or dismissed.
+    `forget` has the numbers of `KeepRules`. `settled` marks the folders of others that it resumed or dismissed
+    (`mark_of` and `restored_mark_of`).
     """
 
     version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
@@ -152,6 +154,14 @@ def mark_of(device: bytes, key: str) -> bytes:
     return blake3(device + key.encode()).digest(_MARK_SIZE)
 
 
+def restored_mark_of(device: bytes, key: str) -> bytes:
+    """Return the mark with which a computer records that it has taken over a folder without a schedule.
+
+    Until that computer backs up the folder, nothing else tells its replacement that the folder is to be restored.
+    """
+    return mark_of(device + b"\0", key)
+
+
 def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
     """Whether a record is to be written anew: at once if settings changed, else seldom."""
 
@@ -166,6 +176,35 @@ def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
     same_failures = [one.failed for one in stored.folders] == [one.failed for one in current.folders]
     lag = _RUN_LAG_S if same_failures else _FAILURE_LAG_S
     return stored.folders != current.folders and not 0 <= current.written - stored.written < lag
+
+
+class Candidate(msgspec.Struct, frozen=True):
+    """A backed-up folder of another computer of the owner, which a recovered computer could restore."""
+
+    key: str
+    is_paused: bool
+    """Whether this computer replaces the folder's computer."""
+    is_online: bool
+    """Whether the folder's computer answers."""
+    time: float
+    """The Unix time of the folder's last backup."""
+
+
+def choose_for_restore(candidates: Sequence[Candidate], *, has_replaced: bool) -> list[int]:
+    """Return the indices of the folders to restore if the user names none, one for each key.
+
+    If this computer `has_replaced` another, the owner has said which computer was lost. Otherwise those count as lost
+    that do not answer, or all of them if all answer. The newest backup comes first: a restore overwrites nothing, so
+    the newer files win where one folder is inside another.
+    """
+    indices = range(len(candidates))
+    if has_replaced:
+        lost = [index for index in indices if candidates[index].is_paused]
+    else:
+        lost = [index for index in indices if not candidates[index].is_online] or list(indices)
+        lost.sort(key=lambda index: -candidates[index].time)
+    first_of_key = {candidates[index].key: index for index in reversed(lost)}
+    return sorted(first_of_key.values(), key=lambda index: (-candidates[index].time, index))
 
 
 def describe_schedule(folder: FolderRecord) -> str:
@@ -186,6 +225,7 @@ def describe_backup(
     known: bool,
     successor: str = "",
     is_unscheduled: bool = False,
+    is_restored: bool = False,
     place: str = "",
     warning: str = "",
 ) -> str:
@@ -193,7 +233,7 @@ def describe_backup(
 
     Without a record, schedule and path are not `known`. `successor` names another computer that replaced that one.
     `place` is the argument of `--folder`, if the command that resumes the backup needs one. A `warning` from
-    `describe_pinned` comes before that command.
+    `describe_pinned` comes before that command. A folder that `is_restored` is on this computer already.
     """
     source = "the output of a command" if folder.is_output else folder.folder
     how = f"backed up {describe_schedule(folder)} from {source}" if known else "in snapshots made"
@@ -201,35 +241,56 @@ def describe_backup(
     if state in ("here", "elsewhere"):
         return f"{folder.key} is {how} on {'this computer' if state == 'here' else computer}"
     if state == "paused" and folder.is_output:
-        then = f"to continue: capsa backup --as {quote(folder.key)} --daily HH:MM --stdin-from COMMAND"
+        then = advise("to continue: `capsa backup --as={key} --daily HH:MM --stdin-from COMMAND`", key=folder.key).text
     elif state == "paused":
-        command = f"capsa resume {quote(folder.key)} --restore{place and f' --folder {place}'}"
-        then = f"restore it{'' if is_unscheduled else ', then resume'}: {command}"
+        if is_restored:
+            then = advise("it is restored, so take it over: `capsa resume {key}`", key=folder.key).text
+        else:
+            then = f"restore it{'' if is_unscheduled else ', then resume'}: {advise_restore(folder.key, place)}"
         then = f"{warning} If the change was intended, {then}" if warning else then
+    elif successor:
+        then = f"it is paused on {successor}"
     else:
-        then = (
-            f"it is paused on {successor}" if successor else f"to continue: capsa recover --replaces {quote(computer)}"
-        )
+        then = advise("to continue: `capsa recover --replaces={computer}`", computer=computer).text
     verb = "was" if known or is_unscheduled else "is"
     return f"{folder.key} {verb} {how} on {computer}{'.' if warning else ';'} {then}"
 
 
-def describe_pinned(key: str, pinned: Sequence[tuple[str, str]], target: str, place: str = "") -> str:
-    """Warn that a paused folder's newest backup follows a mass change, and say how to restore the state before it.
+def advise_restore(key: str, place: str = "") -> Advice:
+    """Return the command that restores one folder of another computer: to a `place`, or else to its recorded path."""
+    return at_terminal("`capsa resume {key} --restore --folder={place}`", key=key, place=place or None)
+
+
+def describe_pinned(key: str, pinned: Sequence[tuple[str, str]], empty_place: str = "") -> Advice:
+    """Warn that a folder's newest backup follows a mass change, and say how to restore the state before it.
 
     `pinned` has the id and the date of each pinned snapshot, the newest first; without any, there is no warning.
-    `target` is the folder's path on this computer, unless a `place` as in `describe_backup` has to be named.
+    `empty_place` is where a paused folder belongs, if no files are there. Without it, the advice is to restore into
+    another folder, because a restore refuses to overwrite files.
     """
     if not pinned:
-        return ""
-    (snapshot, date), name = pinned[0], quote(key)
-    restore = f"capsa restore {name} --at {snapshot} --into {place or quote(target)}"
-    resume = f"capsa resume {name} --anyway{place and f' --folder {place}'}"
-    earlier = f" Earlier snapshots are pinned, too: 'capsa snapshots {name}' lists them." if pinned[1:] else ""
-    return (
+        return Advice()
+    snapshot, date = pinned[0]
+    warning = Advice.of(
         f"Many files were removed or changed after the pinned snapshot of {date} ({snapshot}), so the newest backup "
-        f"may be damaged, for example by ransomware.{earlier} To restore the pinned snapshot, run: {restore} "
-        f"(check the files, then run: {resume})."
+        "may be damaged, for example by ransomware."
+    )
+    if pinned[1:]:
+        warning += at_terminal("Earlier snapshots are pinned, too: `capsa snapshots {key}` lists them.", key=key)
+    if not empty_place:
+        return warning + advise(
+            "To restore the pinned snapshot, run `capsa restore {key} --at={snapshot} -o DIR`.",
+            web=_PINNED_IN_WEB_UI,
+            key=key,
+            snapshot=snapshot,
+        )
+    return warning + advise(
+        "To restore the pinned snapshot, run `capsa restore {key} --at={snapshot} --into={place}`. Check the files, "
+        "and then run `capsa resume {key} --anyway --folder={place}`.",
+        web=_PINNED_IN_WEB_UI,
+        key=key,
+        snapshot=snapshot,
+        place=empty_place,
     )
 
 

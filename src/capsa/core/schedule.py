@@ -128,6 +128,13 @@ class FolderHistory(Struct, frozen=True):
     snapshot: float = 0.0
     changed: bool = False
     kept_back: str = ""
+    inherited: float = 0.0
+    """Until the first run: when a replaced computer made the backup that the folder was restored from; otherwise 0."""
+
+    @property
+    def last_backup(self) -> float:
+        """When the folder was last backed up, by this computer or by the one that it replaces; 0 if never."""
+        return self.kept or self.inherited
 
 
 def may_snapshot(
@@ -164,12 +171,12 @@ def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinf
 
 def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
     """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
-    if not history.kept:
+    if not history.last_backup:
         unread = "the backup is still running, or the node has not run since the folder was added"
         return f"{rule.key} was never backed up: {history.problem or unread}"
     why = history.problem or "the node was not running, or the backup is still running"
-    day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.kept, now))
-    since = tell_since(today, day) if history.kept <= now else show_moment(history.kept, zone)
+    day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.last_backup, now))
+    since = tell_since(today, day) if history.last_backup <= now else show_moment(history.last_backup, zone)
     return f"{rule.key} not backed up since {since}: {why}"
 
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from capsa.advice import Advice, at_terminal
 from capsa.api.results import Restoration, Resumption
 from capsa.errors import NotFoundError, RefusedError
 from capsa.faces.http.restorations import Restorations
@@ -21,7 +22,11 @@ class Home:
 
     async def backups(self):
         states = {"letters": "paused", "photos": "paused", "music": "elsewhere"}
-        return SimpleNamespace(folders=[SimpleNamespace(key=key, state=state) for key, state in states.items()])
+        return SimpleNamespace(
+            folders=[
+                SimpleNamespace(key=key, state=state, device="id", restored=False) for key, state in states.items()
+            ]
+        )
 
     async def restore_backup(self, key, folder, progress, wait, on_wait):
         self.restored.append(key)
@@ -31,13 +36,15 @@ class Home:
             await asyncio.Event().wait()
         self.half_way.set()
         await self.go_on.wait()
-        return Restoration(key, "/here", None, files=2, notes=("Restored.",), **self.flaws)
+        return Restoration(
+            key, "/here", None, files=2, advice=("Restored." + at_terminal("Run `capsa ls`."),), **self.flaws
+        )
 
     async def resume_backup(self, key, folder):
         if key in self.failures:
             raise self.failures.pop(key)
         self.resumed.set()
-        return Resumption(key, "/here", "", ("Resumed.",))
+        return Resumption(key, "/here", "", (), advice=(Advice.of("Resumed."), at_terminal("Add --anyway.")))
 
 
 async def test_a_second_click_finds_the_job_that_runs() -> None:

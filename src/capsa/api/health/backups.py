@@ -11,7 +11,7 @@ from typing import Final
 from capsa.advice import advise
 from capsa.api.home.folder import Home
 from capsa.api.home.places import local
-from capsa.api.results import KeysState, OtherTarget
+from capsa.api.results import Backup, KeysState, OtherTarget
 from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
 from capsa.api.web.endpoint import saved_address
 from capsa.client.files.disk_paths import status_of
@@ -81,7 +81,10 @@ def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked
     remedy = _LOOK_THERE_OR_UNLOCK if locked else _LOOK_THERE
     for other in known.folders:
         period, since = known.periods.get(other.device + other.key, 0), written.get(other.device, 0)
-        if problem := other.problem or describe_lapse(other.key, other.computer, period, since, now):
+        problem = other.problem or describe_lapse(other.key, other.computer, period, since, now)
+        if other.restored and other.state == "elsewhere" and other.schedule:
+            findings.append(_report_not_taken_over(other, problem))
+        elif problem:
             findings.append(Finding("backup", Level.WARNING, f"{problem}.", remedy))
         elif other.state == "paused" or (other.state == "stopped" and other.schedule):
             message = f"The backup of {other.key} from {other.computer} is {other.state}."
@@ -94,6 +97,17 @@ def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked
                 )
             )
     return findings
+
+
+def _report_not_taken_over(backup: Backup, problem: str) -> Finding:
+    """Report a folder that was restored here, while its schedule is still that of a computer which may be lost."""
+    message = f"{backup.key} is restored, but this computer does not back it up."
+    advice = advise(
+        "If {computer} is lost, take over its backups: `capsa recover --replaces={computer}`",
+        web="If {computer} is lost, replace it.",
+        computer=backup.computer,
+    )
+    return Finding("backup", Level.WARNING, f"{problem}. {message}" if problem else message, advice)
 
 
 def targets_left_behind(root: Path, own: Sequence[TargetLine]) -> tuple[OtherTarget, ...]:

@@ -19,7 +19,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from msgspec import Struct
 
-from capsa.advice import advise, at_terminal, join_advice
+from capsa.advice import Advice, Hint, advise, at_terminal, join_advice
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder, note_words_shown
 from capsa.api.home.recovery_phrase import phrase_of
@@ -34,7 +34,7 @@ from capsa.client.link import HomeLink
 from capsa.client.needs.count import count_files
 from capsa.client.needs.missing import Missing, find_missing
 from capsa.core.control.commands import Greet, Greeted
-from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
+from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.ids import NetworkId, OwnerId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore, check_new_passphrase
@@ -73,9 +73,10 @@ _NAMED_MAX: Final = 10
 _COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
 _FALLEN_BACK: Final = "The newest catalog from {} is not available, so the last complete catalog is used."
-_UNREADABLE: Final = (
-    "The catalog from {} is not available now; try again when more nodes are online. "
-    "If that computer backed up to a disk or a bucket, add it with 'capsa target add'."
+_UNREADABLE: Final = "The catalog from {} is not available now; try again when more nodes are online."
+_ADD_TARGET: Final = advise(
+    "If that computer backed up to a disk or a bucket, add it with `capsa target add FOLDER`.",
+    web="If that computer backed up to a disk or a bucket, add it under Backups.",
 )
 _BEHIND: Final = "No member that answered has the newest catalog from {}; try again when more are online."
 
@@ -288,7 +289,7 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
 class SourceReport(Struct, frozen=True):
     """What a `RecoverySource` has given."""
 
-    notes: Sequence[str] = ()
+    notes: Sequence[Hint] = ()
     """Sentences on how old the data is, on what is missing, and on what was skipped."""
     may_lack_newer: bool = False
     """Whether the source has something that could not be read, and that may be newer than what was recovered."""
@@ -356,14 +357,16 @@ async def recovering(
             if passphrase:
                 await _count_once(connection)
             missing = Missing(is_catalog_whole=True) if source is None else await _find_missing(connection, recovered)
+            advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing))))
             found = RecoveredHome(
                 *_ids(connection.home),
                 *counts,
-                (*warnings, *_name_missing(missing)),
+                tuple(one.text for one in advice),
                 complete=missing.is_nothing and not report.may_lack_newer,
                 missing=tuple(missing.paths),
                 damaged_snapshots=tuple(missing.snapshots),
                 computers=recovered.computers,
+                advice=advice,
             )
             yield replace(connection, facts=facts), found
     except BaseException:
@@ -408,19 +411,19 @@ async def _count_once(connection: HomeConnection) -> None:
             await count_files(connection.link, contents, summary, connection.clock.now())
 
 
-def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_source: bool) -> tuple[str, ...]:
+def _warnings(recovered: Recovered, roster: Roster, owner: OwnerId, *, has_source: bool) -> tuple[Hint, ...]:
     """Say why files may be missing after a recovery."""
     has_few = recovered.answered < ANSWERS_WANTED and bool(recovered.others or not has_source)
     warnings = [_few_answers(recovered.answered, recovered.others)] if has_few else []
     if recovered.computers and recovered.others == 1:  # that one member is the owner
-        warnings = _silent_computers(recovered, roster, owner)
-    for devices, sentence in (
-        (recovered.fallen_back, _FALLEN_BACK),
-        (recovered.unreadable, _UNREADABLE),
-        (recovered.behind, _BEHIND),
+        warnings = [*_silent_computers(recovered, roster, owner)]
+    for devices, sentence, advice in (
+        (recovered.fallen_back, _FALLEN_BACK, Advice()),
+        (recovered.unreadable, _UNREADABLE, _ADD_TARGET),
+        (recovered.behind, _BEHIND, Advice()),
     ):
-        warnings += [sentence.format(roster.device_name(device) or format_id(device)) for device in devices]
-    return (*warnings, *warn_of_lost_catalogs(recovered.lost_catalogs))
+        warnings += [sentence.format(roster.device_name(device) or format_id(device)) + advice for device in devices]
+    return (*warnings, *(join_advice(one.message, one.advice) for one in check_lost_catalogs(recovered.lost_catalogs)))
 
 
 def _silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> list[str]:
@@ -437,7 +440,7 @@ def _silent_computers(recovered: Recovered, roster: Roster, owner: OwnerId) -> l
     return []
 
 
-def _few_answers(answered: int, others: int) -> str:
+def _few_answers(answered: int, others: int) -> Hint:
     if answered >= others:
         if not others:
             return "The network has no other member to ask, so very recent files may be missing."
@@ -445,9 +448,8 @@ def _few_answers(answered: int, others: int) -> str:
             f"Every other member answered, but the network has only {count_of(others, 'other member')}. If your "
             "latest changes reached no member, very recent files may be missing."
         )
-    return (
-        f"Only {answered} of {others} other members answered; very recent files may be missing. Run 'capsa recover' "
-        "here again when more are online."
+    return (f"Only {answered} of {others} other members answered; very recent files may be missing.") + at_terminal(
+        "Run `capsa recover` here again when more are online."
     )
 
 

@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import LastCopies, Loss, peer_of
@@ -184,9 +185,9 @@ async def find_last_copies(
     return tuple(sorted(lines, key=lambda line: (-line.size, line.name))), reply.whole
 
 
-async def rescue(link: HomeLink, nodes: Collection[NodeId], progress: Callable[[int], None]) -> tuple[int, str]:
+async def rescue(link: HomeLink, nodes: Collection[NodeId], progress: Callable[[int], None]) -> tuple[int, Advice]:
     """Fetch this owner's blocks that only these nodes have; return their bytes, and why some may be missing."""
-    going, size, hindrance = tuple(sorted(nodes)), 0, ""
+    going, size, hindrance = tuple(sorted(nodes)), 0, Advice()
     for node in going:
         reply = Rescued(0, more=True)
         try:
@@ -195,5 +196,5 @@ async def rescue(link: HomeLink, nodes: Collection[NodeId], progress: Callable[[
                 progress(reply.size)
                 size += reply.size
         except CapsaError as error:
-            hindrance = f"{error.message} {error.hint}".strip()
+            hindrance = error.message + error.advice
     return size, hindrance

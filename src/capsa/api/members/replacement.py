@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.alert_urls import restore_alert_urls
 from capsa.api.members.inheritance import shed_large_backups
@@ -26,10 +27,10 @@ from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 
-_NO_MEMBER_KNOWN: Final = (
+NO_MEMBER_KNOWN: Final = advise(
     "No other member is known. If a friend has joined, they may hold later backups: send them a new invite. "
-    "They give it to 'capsa join --again'."
-)
+    "They give it to `capsa join --again`."
+).text
 
 
 class Computer(Struct, frozen=True):
@@ -73,6 +74,14 @@ async def list_replaceable(connection: HomeConnection) -> list[Computer]:
     return sorted(found, key=lambda one: -one.files)
 
 
+async def find_replaced(connection: HomeConnection, name: str) -> MemberDevice:
+    """Return the computer that `replace_computer` would revoke for a name or an id; raises as that function."""
+    roster, devices = await _own_devices(connection)
+    home = connection.home
+    named = _find(name, {node: one for node, one in devices.items() if node != home.node}, roster)
+    return devices[_to_replace(named, home.node, roster.revoked_devices(home.owner), roster)]
+
+
 async def replace_computer(connection: HomeConnection, name: str) -> Replacement:
     """Revoke another computer of the owner, given by name or id, and make this one its successor; a repeat goes on.
 
@@ -81,20 +90,26 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
     """
     link, home = connection.link, connection.home
     heard = await link.ask(HearAll(), HeardAll)
-    roster, devices = await _own_devices(connection)
-    named = _find(name, {node: one for node, one in devices.items() if node != home.node}, roster)
-    old = _to_replace(named, home.node, roster.revoked_devices(home.owner), roster)
-    if devices[old].state == "alive":
+    lost = await find_replaced(connection, name)
+    old, roster = NodeId(parse_id(lost.node)), await connection.roster()
+    if lost.state == "alive":
         raise RefusedError(
             f"{_called(old, roster)} still answers, so it was not replaced.",
-            f"If it was stolen, run 'capsa revoke {_short(old)} --stolen'; otherwise switch it off. Then run 'capsa "
-            f"recover --replaces {_short(old)}'.",
+            advise(
+                "If it was stolen, run `capsa revoke {old} --stolen`; otherwise switch it off. Then run "
+                "`capsa recover --replaces={old}`.",
+                web="If it was stolen, say so first; otherwise switch it off. Then try again.",
+                old=_short(old),
+            ),
         )
     if heard.others and not heard.answered:
         raise UnreachableError(
             "No member answers, so nothing was replaced.",
-            "Try again when one is online. If you recovered from a disk or a bucket, you can already restore your "
-            "files with 'capsa restore FOLDER -o DIR'.",
+            "Try again when one is online."
+            + at_terminal(
+                "If you recovered from a disk or a bucket, you can already restore your folders: "
+                "`capsa resume --restore`"
+            ),
         )
     revocation = await revoke(connection, format_id(old), now=True)  # it is silent: nothing can be fetched first
     roster = await _newest_roster(connection)
@@ -108,12 +123,12 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
         await shed_large_backups(connection, roster.predecessors(home.node))
     notes = await restore_alert_urls(connection, old)
     if not heard.others:
-        notes += (_NO_MEMBER_KNOWN,)
+        notes += (NO_MEMBER_KNOWN,)
     if revocation.changed:  # otherwise the recovery has warned already
         with suppress(CapsaError):
             notes += warn_of_lost_catalogs(await find_lost_catalogs(connection))
     loss = await try_to_foresee(connection, {old}) if revocation.changed else None  # last, since it may take long
-    return Replacement(devices[old].node, devices[old].name, replace(revocation, loss=loss), notes)
+    return Replacement(lost.node, lost.name, replace(revocation, loss=loss), notes)
 
 
 async def _own_devices(connection: HomeConnection) -> tuple[Roster, dict[NodeId, MemberDevice]]:
@@ -159,7 +174,11 @@ def _replaced_by_another(old: NodeId, roster: Roster) -> RefusedError:
     last = roster.successor_of(old)
     return RefusedError(
         f"{_called(old, roster)} is replaced by {_called(last, roster)} already.",
-        f"If that one is lost, too, run 'capsa recover --replaces {_short(last)}'.",
+        advise(
+            "If that one is lost, too, run `capsa recover --replaces={last}`.",
+            web="If that one is lost, too, replace that one.",
+            last=_short(last),
+        ),
     )
 
 

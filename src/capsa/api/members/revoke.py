@@ -9,7 +9,7 @@ from typing import Final, TypedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import advise, at_terminal
+from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import rescue, try_to_foresee
@@ -156,7 +156,7 @@ async def revoke(
         # That may have taken hours: what is signed must keep the members who joined meanwhile.
         shown = {one.node for one in found.devices}
         done = await revoke(connection, found.subject, with_invitees=with_invitees, shown=shown, now=True)
-        return replace(done, loss=loss, fetched=fetched, hindrance="" if loss and loss.safe else hindrance)
+        return replace(done, loss=loss, fetched=fetched, hindrance="" if loss and loss.safe else hindrance.text)
     if preview:
         return found
     told = 0
@@ -188,7 +188,7 @@ async def _look(connection: HomeConnection, plan: RevocationPlan, seconds: float
     return loss and replace(loss, others=tuple(one for one in loss.others if parse_id(one.owner) not in plan.leaving))
 
 
-def _too_much(loss: Loss | None, hindrance: str) -> RefusedError:
+def _too_much(loss: Loss | None, hindrance: Advice) -> RefusedError:
     what = (
         f"files of yours may be lost, such as {loss.names[0]!r}"
         if loss and loss.names

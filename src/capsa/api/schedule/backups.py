@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -11,12 +12,14 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.places import doubt_about, local
 from capsa.api.home.settings import read_settings, settings_or_defaults
 from capsa.api.results import Backup, Backups, moment_if
+from capsa.api.schedule.restored import find_restored, has_content
 from capsa.api.schedule.status import (
     KnownBackups,
     known_backups,
@@ -27,7 +30,7 @@ from capsa.api.schedule.status import (
 )
 from capsa.api.snapshots.file_warnings import note_warnings_elsewhere
 from capsa.api.snapshots.late import find_late_backups
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import backed_up_by, find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.api.targets.records import list_other_targets
 from capsa.client.catalog.current import CurrentContents
@@ -43,22 +46,22 @@ from capsa.core.backups import (
     VERSION,
     FolderRecord,
     SettingsRecord,
+    advise_restore,
     describe_backup,
     describe_pinned,
     describe_problem,
     describe_schedule,
     is_outdated,
     mark_of,
+    restored_mark_of,
 )
 from capsa.core.files.names import is_sound, last_part
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
-from capsa.core.schedule import FOLDERS_MAX
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.runs import PINNED, RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.platform.machine.paths import typed_path
-from capsa.shell import quote
 
 RESUME_LOCK: Final = "resume.lock"
 """Held while a folder is in `capsa.toml` and still counts as paused."""
@@ -74,6 +77,15 @@ class FoundBackup(Struct, frozen=True):
     snapshots: Sequence[StoredSnapshot]
     is_unscheduled: bool = False
     """Whether it was only backed up by commands, so that there is no schedule to take over."""
+    pinned: Sequence[tuple[str, str]] = ()
+    """The id and the date of each snapshot that a mass change has pinned, the newest first."""
+    warning: Advice = Advice()
+    """The advice behind `shown.warning`."""
+
+    @property
+    def time(self) -> float:
+        """The Unix time of the folder's last backup; 0 if none has finished."""
+        return self.shown.last.timestamp() if self.shown.last else 0.0
 
 
 async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = ()) -> None:
@@ -123,7 +135,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     note_warnings_elsewhere(home.root, snapshots, home.node)
     snapshots = [one for one in snapshots if one.name in ("", PINNED) and not one.imported and is_sound(one.prefix)]
     lost = await find_recorded(contents, roster.revoked_devices(home.owner) - records.keys())
-    records |= {device: _guessed(device, snapshots) for device in devices - records.keys()}
+    records |= {device: SettingsRecord(VERSION, device) for device in devices - records.keys()}
     computers = _Computers(home, roster, records, snapshots, now, lost)
     newest_first = sorted(records.values(), key=lambda record: (-record.written, record.device))
     found = [
@@ -132,7 +144,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
         for one in computers.backups_of(record)
         if mark_of(record.device, one.shown.key) not in settled
     ]
-    found.sort(key=lambda one: one.shown.key)
+    found.sort(key=lambda one: (one.shown.key, one.is_unscheduled))
     targets = await list_other_targets(connection, devices)
     if not gaps.since(before):
         folders = tuple(one.shown for one in found if one.shown.state != "here")
@@ -142,13 +154,6 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     others = [record for record in reversed(newest_first) if record.on_problem and record.device != home.node]
     commands = {computers.name_of(record.device): record.on_problem for record in others}
     return Backups(tuple(one.shown for one in found), commands, targets), found
-
-
-def _guessed(device: NodeId, snapshots: Sequence[StoredSnapshot]) -> SettingsRecord:
-    """Return a record, never `written`, of the folders that a computer made snapshots of: capsa 0.2.0 stores none."""
-    keys = list(dict.fromkeys(one.prefix for one in reversed(snapshots) if one.maker == device))[:FOLDERS_MAX]
-    folders = tuple(FolderRecord(f"~/{last_part(key)}", key) for key in keys)
-    return SettingsRecord(VERSION, device, folders=folders)
 
 
 class _Computers(Struct, frozen=True):
@@ -168,52 +173,90 @@ class _Computers(Struct, frozen=True):
     def backups_of(self, record: SettingsRecord) -> Iterator[FoundBackup]:
         """Yield the folders of one computer; of a `stopped` one, those that no other has gone on with."""
         device, here, living = record.device, self.home.node, self.roster.nodes
-        computer, successor, known = self.name_of(device), self.roster.successor_of(device), bool(record.written)
+        successor = self.roster.successor_of(device)
         state = "here" if device == here else "elsewhere" if device in living else "stopped"
         state = "paused" if state == "stopped" and successor == here else state
         heirs = [node for node in self.records if node in living] if state == "stopped" else []
         continued = {one.key for node in heirs for one in self.records[node].folders if one.kept}
-        places = {one.key: one.folder for one in self.records[here].folders}
-        snapshots = self._snapshots_of(device)
-        for recorded in (one for one in record.folders if one.key not in continued):
-            made = [one for one in snapshots if one.prefix == recorded.key]
-            # The releases that record runs also store schedules; capsa 0.2.0 did neither.
-            run = made[0].run if made and not known and device not in self.lost else None
-            folder = replace(recorded, folder=_place_of(run) or recorded.folder)
-            last, place = made[0].record if made else None, places.get(folder.key, folder.folder)
-            target, folder = local(place), replace(folder, folder=typed_path(folder.folder))
-            next_name = self.name_of(successor) if successor in living else ""
-            refusal = _refusal(folder.key, target, self.home.root) if state == "paused" else ""
-            other_place = _suggest_place(folder.key, self.home.root) if refusal or not (known or _place_of(run)) else ""
-            pinned = [(one.id[:ID_SHOWN], show_moment(one.created)) for one in made if one.name == PINNED]
-            can_restore = state == "paused" and not folder.is_output
-            warning = describe_pinned(folder.key, pinned, str(target), other_place) if can_restore else ""
-            shown = Backup(
-                key=folder.key,
-                computer=computer,
-                device=format_id(device),
-                folder=folder.folder,
-                schedule=describe_schedule(folder) if known else "unknown" if device in self.lost else "",
-                state=state,
-                last=moment_if(max(folder.kept if device in living else 0, last.created if last else 0)),
-                files=last.files if last else 0,
-                size=last.size if last else 0,
-                target=str(target),
-                refusal=refusal,
-                problem=describe_problem(folder, record.written, computer, self.now) if state == "elsewhere" else "",
-                sentence=describe_backup(
-                    folder,
-                    computer,
-                    state,
-                    known=known,
-                    successor=next_name,
-                    is_unscheduled=bool(run),
-                    place=other_place,
-                    warning=warning,
-                ),
-                warning=warning,
-            )
-            yield FoundBackup(shown, folder, record, made, is_unscheduled=bool(run))
+        series = defaultdict[str, list[StoredSnapshot]](list)
+        for snapshot in self._snapshots_of(device):
+            series[snapshot.prefix].append(snapshot)
+        unrecorded = () if state == "here" else self._unrecorded_folders(record, series)
+        for folder in (*record.folders, *unrecorded):
+            if folder.key not in continued:
+                yield self._describe(record, folder, state, series[folder.key])
+
+    def _unrecorded_folders(
+        self, record: SettingsRecord, series: Mapping[str, Sequence[StoredSnapshot]]
+    ) -> list[FolderRecord]:
+        """Return the folders of a computer that only its snapshots name, given these by their folders.
+
+        They had no schedule, unless the record was never `written`: it may be lost, and capsa 0.2.0 stores none.
+        """
+        device = record.device
+        if record.written:
+            successors = {node for node in self.records if device in self.roster.predecessors(node)}
+            keys = set(backed_up_by(one for one in self.snapshots if one.maker == device))
+            keys |= {key for key in series if restored_mark_of(device, key) in record.settled}
+            keys -= backed_up_by(one for one in self.snapshots if one.maker in successors)
+            keys -= {one.key for one in record.folders}
+        else:
+            keys = {one.prefix for one in self.snapshots if one.maker == device}
+        return [FolderRecord(f"~/{last_part(key)}", key) for key in sorted(keys)]
+
+    def _describe(
+        self, record: SettingsRecord, recorded: FolderRecord, state: str, made: Sequence[StoredSnapshot]
+    ) -> FoundBackup:
+        """Describe one folder of the computer of a `record`, given the snapshots that were `made` of the folder."""
+        device, key, root, living = record.device, recorded.key, self.home.root, self.roster.nodes
+        computer, successor, known = self.name_of(device), self.roster.successor_of(device), recorded in record.folders
+        # The releases that record runs also store schedules; capsa 0.2.0 did neither.
+        run = made[0].run if made and not known and device not in self.lost else None
+        path = _place_of(run) or recorded.folder
+        folder, last = replace(recorded, folder=typed_path(path)), made[0].record if made else None
+
+        own_path = next((one.folder for one in self.records[self.home.node].folders if one.key == key), "")
+        restored = find_restored(root, record, key, made[0].id) if made and not own_path else None
+        target = restored or local(own_path or path)
+        doubt = doubt_about(target, root) if state == "paused" and not restored else ""
+        other_place = _suggest_place(key, root) if doubt or not (known or _place_of(run)) else ""
+
+        pinned = [(one.id[:ID_SHOWN], show_moment(one.created)) for one in made if one.name == PINNED]
+        warning = Advice()
+        if pinned and state == "paused" and not folder.is_output:
+            place = other_place or str(target)
+            warning = describe_pinned(key, pinned, "" if restored or has_content(Path(place)) else place)
+        shown = Backup(
+            key=key,
+            computer=computer,
+            device=format_id(device),
+            folder=folder.folder,
+            schedule=describe_schedule(folder) if known else "unknown" if device in self.lost else "",
+            state=state,
+            last=moment_if(max(folder.kept if device in living else 0, last.created if last else 0)),
+            files=last.files if last else 0,
+            size=last.size if last else 0,
+            target=str(target),
+            refusal=doubt and f"{doubt}. {advise_naming_place(key)}",
+            problem=describe_problem(folder, record.written, computer, self.now)
+            if known and state == "elsewhere"
+            else "",
+            sentence=describe_backup(
+                folder,
+                computer,
+                state,
+                known=known,
+                successor=self.name_of(successor) if successor in living else "",
+                is_unscheduled=bool(run),
+                is_restored=bool(restored),
+                place=other_place,
+                warning=warning.text,
+            ),
+            warning=warning.text,
+            doubt=doubt and f"{doubt}.",
+            restored=bool(restored),
+        )
+        return FoundBackup(shown, folder, record, made, bool(run), pinned, warning)
 
     def _snapshots_of(self, device: NodeId) -> list[StoredSnapshot]:
         """Return those that a computer made, whatever its clock did, then those of its predecessors.
@@ -235,13 +278,11 @@ def _place_of(run: RunRecord | None) -> str:
 
 
 def _suggest_place(key: str, root: Path) -> str:
-    """Return, as it is typed in a shell, a harmless place for a folder whose old place is refused or unknown."""
-    name = last_part(key)
-    return "PATH" if doubt_about(local(f"~/{name}"), root) else f"~/{quote(name)}"
+    """Return a harmless place for a folder whose old place is refused or unknown, or else a placeholder."""
+    place = local(f"~/{last_part(key)}")
+    return "PATH" if doubt_about(place, root) else str(place)
 
 
-def _refusal(key: str, target: Path, root: Path) -> str:
-    """Say why a path that a record names is used only if the user names it, too; nothing if it may be used."""
-    if not (why := doubt_about(target, root)):
-        return ""
-    return f"{why}. Name the place: capsa resume {quote(key)} --restore --folder PATH"
+def advise_naming_place(key: str) -> Advice:
+    """Say how to restore a folder whose recorded path is used only if the user names it, too."""
+    return at_terminal("Name the place:") + advise_restore(key, "PATH")

@@ -10,12 +10,14 @@ from contextlib import aclosing, nullcontext, suppress
 from dataclasses import replace as with_fields
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice, Hint, advise, at_terminal
 from capsa.api.backup.overlaps import find_overlaps
+from capsa.api.backup.targets import store_targets
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import doubt_about, local, without_links
@@ -45,10 +47,13 @@ from capsa.api.results import Backup, FailedFile, Restoration, Resumption, momen
 from capsa.api.schedule.backups import (
     RESUME_LOCK,
     FoundBackup,
+    advise_naming_place,
     find_backups,
     list_backups,
     store_settings,
 )
+from capsa.api.schedule.restored import note_restored
+from capsa.api.schedule.status import kept_histories, read_records, write_records
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
@@ -61,6 +66,7 @@ from capsa.api.snapshots.restores import (
     read_unfinished,
 )
 from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.tasks import update_targets
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.blocks import unless_unreadable
@@ -69,7 +75,7 @@ from capsa.client.gets.order import Order, selected
 from capsa.client.gets.target_tree import is_missing_itself
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
 from capsa.client.scan.exclude_files import MISSING_HINT
-from capsa.core.backups import describe_schedule, mark_of
+from capsa.core.backups import describe_pinned, describe_schedule, mark_of, restored_mark_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.catalog.notes import read_attributes
@@ -88,7 +94,8 @@ from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.platform.machine.paths import is_share
 from capsa.platform.status import read_status
 from capsa.runtime import Lane
-from capsa.shell import quote
+
+_Result = TypeVar("_Result", Restoration, Resumption)
 
 _COARSE_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
@@ -112,6 +119,7 @@ async def restore_backup(
     folder: str | os.PathLike[str] | None = None,
     progress: Callable[[Restoration], None] = lambda restoration: None,
     *,
+    device: str = "",
     wait: bool = False,
     on_wait: OnWait = ignore_waiting,
     on_prefetch: OnPrefetch = ignore_prefetch,
@@ -119,11 +127,12 @@ async def restore_backup(
     """Restore the last whole backup of a paused folder, by default to its old place; a repeat continues.
 
     Nothing that is there is overwritten, and a file that fails does not stop the rest. Holders that are offline
-    are handled as in `HolderVisits`.
+    are handled as in `HolderVisits`. With the id of a `device`, that computer's folder is restored, even if this
+    computer has not replaced it.
     """
     visits = HolderVisits(connection, key, wait=wait, on_wait=on_wait, on_prefetch=on_prefetch)
     await (visits.spool_beside(Path(folder)) if folder else visits.spool_in(connection.home.root))
-    backup, record, contents, done = await visits.plan(partial(_plan_restore, connection, key, folder))
+    backup, record, contents, done = await visits.plan(partial(_plan_restore, connection, key, folder, device))
     key, place = done.key, Path(done.folder)
 
     def count(size: int, files: int = 0) -> None:
@@ -156,7 +165,7 @@ async def restore_backup(
                     named = (
                         (f"{result.key} is not restored: {result.error.message}",) if done.failed < NAMED_MAX else ()
                     )
-                    done = replace(done, failed=done.failed + 1, notes=(*done.notes, *named))
+                    done = _with_notes(replace(done, failed=done.failed + 1), named)
                     count(0)
                     continue
                 for what in result.lacking:
@@ -174,19 +183,28 @@ async def restore_backup(
     if continued := used or next(iter(backup.snapshots), None):
         with suppress(CapsaError):  # resuming the backup notes it again
             await note_continued_from(connection, continued, is_restored=not done.failed)
-    notes = [f"Not restored: {what}, of {_listed(keys, len(keys))}." for what, keys in lacking.items()]
+    if done.complete and backup.shown.state != "paused":
+        note_restored(connection.home.root, backup.record, key, backup.snapshots[0].id, place)
+    notes: list[Hint] = [f"Not restored: {what}, of {_listed(keys, len(keys))}." for what, keys in lacking.items()]
     notes += [describe_renamed(renamed)] if renamed else []
     if unreadable and (readable := await find_readable(connection, key, backup.snapshots, unreadable)):
         notes.append(describe_readable(key, Snapshot.of(readable)))
-    return replace(done, notes=(*done.notes, *notes))
+    return _with_notes(done, notes)
+
+
+def _with_notes(result: _Result, notes: Sequence[Hint]) -> _Result:
+    """Return a result with further notes, both as text and as advice."""
+    advice = (*result.advice, *map(Advice.of, notes))
+    return replace(result, notes=tuple(one.text for one in advice), advice=advice)
 
 
 async def _plan_restore(
-    connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None
+    connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None, device: str
 ) -> tuple[tuple[FoundBackup, UnfinishedRestore, Contents, Restoration], Choice]:
     """Return the files of a paused folder that are to be restored, and their totals."""
-    backup = (await _find(connection, key, "paused"))[0]
-    key, place = backup.shown.key, _place(backup, folder)
+    states = ("paused", "stopped", "elsewhere") if device else ("paused",)
+    backup = (await _find(connection, key, *states, device=device))[0]
+    key, place = backup.shown.key, _place(backup, folder, connection.home.root)
     whole = await _choose(connection, backup)
     snapshot, contents = whole.snapshot, whole.contents
     record = UnfinishedRestore(key, os.fsencode(without_links(place)), snapshot.id if snapshot else "", in_place=True)
@@ -194,7 +212,8 @@ async def _plan_restore(
     files = size = 0
     async for version in selected(contents, Selection(key)):
         files, size = files + (not version.is_folder_metadata), size + version.size
-    notes = [*filter(None, [backup.shown.warning]), *_choice_notes(backup, whole)]
+    notes: list[Hint] = [describe_pinned(key, backup.pinned)] if backup.pinned else []
+    notes += _choice_notes(backup, whole)
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     for other in await find_diverged(connection, snapshot or backup.snapshots[0]) if backup.snapshots else ():
@@ -204,7 +223,7 @@ async def _plan_restore(
         one for one in await find_unreadable(connection) if backup.snapshots and is_after(one, backup.snapshots[0])
     ]
     notes += map(describe_unreadable, passed[-1:])
-    done = replace(done, files_total=files, size_total=size, notes=tuple(notes))
+    done = _with_notes(replace(done, files_total=files, size_total=size), notes)
     done = replace(done, outdated=whole.is_outdated or bool(passed), unfinished=not backup.snapshots)
     if backup.snapshots and (run := (snapshot or backup.snapshots[0]).run):
         done = replace(done, unread=run.unread, changing=run.changing)
@@ -224,7 +243,7 @@ async def resume_backup(
     mark = connection.link.gaps.mark
     found = await _find(connection, key, "paused")
     backup, root = found[0], connection.home.root
-    key, place = backup.shown.key, _place(backup, folder)
+    key, place = backup.shown.key, _place(backup, folder, root)
     whole = await _choose(connection, backup)
     snapshot, later = whole.snapshot, whole.later
     if backup.folder.is_output:
@@ -235,7 +254,7 @@ async def resume_backup(
             awaited = [Gap(device, backup.shown.computer, revoked=True)]  # readers skip its newest list without a word
         if awaited:
             raise incomplete(awaited, f"{key} is not resumed")
-        await _check_restored(connection, whole.contents, backup.shown, place, () if snapshot else later.lost)
+        await _check_restored(connection, whole.contents, backup, place, () if snapshot else later.lost)
     # The lines of an exclude file are stored with each snapshot, and a thief may have named a file with secrets.
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
     files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
@@ -243,32 +262,38 @@ async def resume_backup(
     if not backup.is_unscheduled:
         add_folder(root, rule, rules, dry_run=True)
     notes = await _drop_lost(connection, later)
-    notes += [
-        f"The exclude file {one} is not used: give it to 'capsa backup' with the schedule again." for one in dropped
-    ]
-    notes += [
-        f"The exclude file {local(one)} is missing, so backups fail. {MISSING_HINT}"
-        for one in files
-        if not status_of(local(one))
-    ]
+    for path in dropped:
+        notes.append(
+            f"The exclude file {path} is not used." + at_terminal("Give it to `capsa backup` with the schedule again.")
+        )
+    for missing in (one for one in map(local, files) if not status_of(one)):
+        notes.append(Advice.of(f"The exclude file {missing} is missing, so backups fail.") + MISSING_HINT)
     if later.readable and (snapshot or anyway or _has_watch_runs(backup)):
         await make_snapshot(connection, key, OUTSIDE_BACKUP)
         notes.append(
             f"The snapshot '{OUTSIDE_BACKUP}' keeps {count_of(later.readable, 'file')} stored after the last complete"
             " backup, or left out of it."
-            " The next backup makes what is in the folder current instead; to get them:"
-            f" capsa get -r {quote(key)} --at {OUTSIDE_BACKUP} -o FOLDER"
+            " The next backup makes what is in the folder current instead."
+            + advise(
+                "To get those files: `capsa get -r {key} --at={name} -o FOLDER`",
+                web="Those files are under Earlier days.",
+                key=key,
+                name=OUTSIDE_BACKUP,
+            )
         )
+    current_targets = await _find_current_targets(connection)
     async with snapshots_turn(root, RESUME_LOCK):
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
         used = None if backup.is_unscheduled else add_folder(root, rule, rules, {"movable": is_of_backup}).forget
-        await _settle(connection, found)
+        await _settle(connection, found, is_taken_over=backup.is_unscheduled)
     for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
         if begun.affects(key, str(place)):
             note_finished(root, begun)
     if continued := snapshot or next(iter(backup.snapshots), None):
         await note_continued_from(connection, continued, is_restored=False)
-    if rules:
+        if not (anyway or backup.is_unscheduled):
+            _note_inherited_backup(root, key, continued.created, connection.clock.now())
+    if rules and not backup.is_unscheduled:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
         fate = (
             "apply here too" if rules == used else "are not used, since this computer has rules or folders of its own"
@@ -276,51 +301,103 @@ async def resume_backup(
         notes.append(f"The [forget] rules of {backup.shown.computer} {fate}: {table}.")
     if backup.folder.commands:
         notes.append(
-            f"{backup.shown.computer} ran commands before or after this backup: give --before and --after to 'capsa "
-            "backup' again."
+            f"{backup.shown.computer} ran commands before or after this backup, which are not run here."
+            + at_terminal("Give --before and --after to `capsa backup` again.")
         )
     notes += [one.message for one in find_overlaps(connection, [key])]
-    if await ask_targets(connection):
-        with suppress(CapsaError):  # or the status would take the changed settings for files that the targets lack
-            await count_needed(connection)
+    await _copy_settings(connection, current_targets)
     if backup.is_unscheduled:
-        return Resumption(key, str(place), "", tuple(notes))
+        return _with_notes(Resumption(key, str(place), "", ()), notes)
     is_locked = not await can_open_unattended(connection)
-    return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes), locked=is_locked)
+    return _with_notes(Resumption(key, str(place), describe_schedule(backup.folder), (), locked=is_locked), notes)
 
 
-async def has_schedule(connection: HomeConnection, key: str) -> bool:
-    """Whether resuming a paused folder adds a schedule."""
-    return not (await _find(connection, key, "paused"))[0].is_unscheduled
+def _note_inherited_backup(root: Path, key: str, made: float, now: float) -> None:
+    """Note when the restored backup of a scheduled folder was `made`, or the status would say that there is none."""
+    for rule, history in kept_histories(root, now):
+        if rule.key == key and not history.kept:
+            records = read_records(root)
+            write_records(root, replace(records, folders={**records.folders, key: replace(history, inherited=made)}))
+
+
+async def _find_current_targets(connection: HomeConnection) -> list[str]:
+    """Return the ids of the targets that have everything."""
+    return [line.id for line in await ask_targets(connection) if line.is_current]
+
+
+async def _copy_settings(connection: HomeConnection, targets: Sequence[str]) -> None:
+    """Update the targets that lack only the changed settings, or the status would say that they lack files.
+
+    Nothing is deleted on them, and those that are unplugged are skipped.
+    """
+    with suppress(CapsaError):  # the next backup tries again
+        if targets:
+            await store_targets(connection)
+            await update_targets(connection, targets)
+    with suppress(CapsaError):
+        if await ask_targets(connection):
+            await count_needed(connection)
+
+
+async def find_named_backup(connection: HomeConnection, key: str, *, any_computer: bool = False) -> FoundBackup:
+    """Return the paused backup under a key, and raise as `resume_backup` does if there is none.
+
+    With `any_computer`, the newest backup of a computer that this one has not replaced will do instead.
+    """
+    named = await _list_named(connection, key)
+    if any_computer and named and not any(one.shown.state in ("here", "paused") for one in named):
+        return max(named, key=lambda one: one.time)
+    return (await _find(connection, key, "paused"))[0]
 
 
 async def dismiss_backup(connection: HomeConnection, key: str) -> None:
     """Stop offering a folder that a revoked computer backed up; its files and snapshots stay."""
-    await _settle(connection, await _find(connection, key, "paused", "stopped"))
+    found, current_targets = await _find(connection, key, "paused", "stopped"), await _find_current_targets(connection)
+    await _settle(connection, found)
+    await _copy_settings(connection, current_targets)
 
 
-async def _find(connection: HomeConnection, key: str, *states: str) -> list[FoundBackup]:
-    """Return the backups under a key that are in these states, that of the newest record first."""
+async def _list_named(connection: HomeConnection, key: str) -> list[FoundBackup]:
     keys = spellings(key.removesuffix(SEPARATOR))
-    named = [one for one in (await find_backups(connection))[1] if one.shown.key in keys]
+    return [one for one in (await find_backups(connection))[1] if one.shown.key in keys]
+
+
+async def _find(connection: HomeConnection, key: str, *states: str, device: str = "") -> list[FoundBackup]:
+    """Return the backups under a key that are in these states, of one `device` or of all; the newest record first."""
+    named = [one for one in await _list_named(connection, key) if device in ("", one.shown.device)]
     if found := [one for one in named if one.shown.state in states]:
         return [replace(one, snapshots=await rank_backups(connection, one.snapshots)) for one in found]
     if not named:
-        raise NotFoundError(f"No backup called {key} is paused.", "'capsa resume' lists them.")
+        raise NotFoundError(f"No backup called {key} is paused.", at_terminal("`capsa resume` lists them."))
     if any(one.shown.state == "here" for one in named):
-        raise RefusedError(f"This computer backs up {key} already.", "'capsa status' shows when it did so last.")
+        raise RefusedError(
+            f"This computer backs up {key} already.", at_terminal("`capsa status` shows when it did so last.")
+        )
     computer = named[0].shown.computer
-    hint = f"If that one is lost, run 'capsa recover --replaces {quote(computer)}'."
+    hint = advise(
+        "If that one is lost, run `capsa recover --replaces={computer}`.",
+        web="If that one is lost, replace it first.",
+        computer=computer,
+    )
     heard = await connection.link.ask(HearAll(), HeardAll)
     if heard.others and not heard.answered:
-        hint += " That needs a member to be online, and none answers now."
+        hint += "That needs a member to be online, and none answers now."
         if targets := [line.name for line in await ask_targets(connection)]:
-            hint += f" You can already restore from {join(targets)}: capsa restore {quote(key)} -o DIR"
+            hint += at_terminal(
+                "You can already restore from {targets} with `capsa restore {key} -o DIR`.",
+                targets=join(targets),
+                key=key,
+            )
+    hint += at_terminal("To restore all folders without replacing a computer, run: `capsa resume --restore`")
     raise RefusedError(f"{key} is a backup of {computer}, which this computer has not replaced.", hint)
 
 
-async def _settle(connection: HomeConnection, found: Sequence[FoundBackup]) -> None:
-    await store_settings(connection, [mark_of(one.record.device, one.shown.key) for one in found])
+async def _settle(connection: HomeConnection, found: Sequence[FoundBackup], *, is_taken_over: bool = False) -> None:
+    """Stop offering the backups of one folder. If it `is_taken_over`, record it as a folder of this computer."""
+    marks = [mark_of(one.record.device, one.shown.key) for one in found]
+    if is_taken_over:
+        marks.append(restored_mark_of(connection.home.node, found[0].shown.key))
+    await store_settings(connection, marks)
     await list_backups(connection)  # for `status` with locked keys
 
 
@@ -330,12 +407,18 @@ def _may_read(file: Path, folder: Path, root: Path) -> bool:
     return without_links(file).is_relative_to(without_links(folder)) or not doubt_about(file, root)
 
 
-def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
-    if folder is None and backup.shown.refusal:
-        raise RefusedError(backup.shown.refusal)
+def refuse_place(backup: Backup, root: Path) -> RefusedError | None:
+    """Return the refusal if a folder's recorded path is used only when the user names it, too."""
+    doubt = "" if backup.restored else doubt_about(Path(backup.target), root)
+    return RefusedError(f"{doubt}.", advise_naming_place(backup.key)) if doubt else None
+
+
+def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None, root: Path) -> Path:
+    if folder is None and (refusal := refuse_place(backup.shown, root)):
+        raise refusal
     place = Path(os.path.abspath(backup.shown.target if folder is None else folder))  # noqa: PTH100 - links stay
     if folder == "" or not place.name:
-        raise UsageError(f"{backup.shown.key} needs a folder of its own.", "Name one with --folder.")
+        raise UsageError(f"{backup.shown.key} needs a folder of its own.", at_terminal("Name one with --folder."))
     return place
 
 
@@ -371,7 +454,7 @@ async def _choose(connection: HomeConnection, backup: FoundBackup) -> _WholeBack
     return _WholeBackup(snapshot, before, later, is_outdated)
 
 
-def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[str]:
+def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[Hint]:
     key, computer, snapshot, later = backup.shown.key, backup.shown.computer, whole.snapshot, whole.later
     if not backup.snapshots:
         yield f"{computer} never finished a backup of {key}: files may be missing."
@@ -395,16 +478,15 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[str]:
         files = f"{count_of(later.readable, 'file')} ({_listed(later.first, later.readable)})"
         yield (
             f"Not restored: {files}. Such files are stored, but are not in the last complete backup: they were "
-            "stored after it, or left out of it, for example by a new exclude pattern. 'capsa get' downloads them, "
-            "and 'capsa rm' removes them."
-        )
+            "stored after it, or left out of it, for example by a new exclude pattern."
+        ) + at_terminal("`capsa get` downloads them, and `capsa rm` removes them.")
 
 
 def _listed(keys: Sequence[str], count: int) -> str:
     return ", ".join(keys[:NAMED_MAX]) + (", …" if count > NAMED_MAX else "")
 
 
-async def _drop_lost(connection: HomeConnection, later: Later) -> list[str]:
+async def _drop_lost(connection: HomeConnection, later: Later) -> list[Hint]:
     """Remove versions that never reached another computer, since no snapshot would be whole with them; tell of them."""
     if not later.lost:
         return []
@@ -412,17 +494,17 @@ async def _drop_lost(connection: HomeConnection, later: Later) -> list[str]:
     names = _listed(keys, len(keys))
     files = f"{count_of(len(keys), 'file')} that the last run stored"
     if not later.certain:
-        return [f"No computer that answers has {files} ({names}). When all answer, run 'capsa verify'."]
+        return [f"No computer that answers has {files} ({names})." + advise("When all answer, run `capsa verify`.")]
     async for _ in connection.files().remover.remove(keys, later.lost):
         pass
     return [f"Lost with the computer: {files} ({names}). Earlier versions stay."]
 
 
 async def _check_restored(
-    connection: HomeConnection, contents: Contents, backup: Backup, place: Path, lost: Collection[str]
+    connection: HomeConnection, contents: Contents, backup: FoundBackup, place: Path, lost: Collection[str]
 ) -> None:
     """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
-    key, real, count, first = backup.key, without_links(place), 0, ""
+    key, real, count, first = backup.shown.key, without_links(place), 0, ""
 
     order = Order(Selection(key), real.parent, False, lambda _: None, name=real.name)
 
@@ -435,10 +517,15 @@ async def _check_restored(
     if not count and any(one.path == real for one in read_unfinished(connection.home.root)):
         count, first = 1, key  # the folders do not have their permissions yet
     if count:
-        command = f"'capsa resume {quote(key)} --restore'"
-        hint = f"Restore them with {command}, or add --anyway if that is intended."
+        hint = advise(
+            "Restore the missing files with `capsa resume {key} --restore --folder={folder}`, or do without them: "
+            "`capsa resume {key} --anyway --folder={folder}`",
+            web="Restore the folder again, or continue without the missing files.",
+            key=key,
+            folder=place if backup.shown.refusal or str(place) != backup.shown.target else None,
+        )
         if backup.warning:
-            hint = f"{backup.warning} If the change was intended, restore the missing files with {command}."
+            hint = backup.warning + "If the change was intended, you can use the newest backup." + hint
         raise RefusedError(f"{place} is missing {count_of(count, 'file')} of its backup, such as {first}.", hint)
 
 

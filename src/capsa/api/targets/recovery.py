@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from typing import Final
 
+from capsa.advice import Hint, advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
@@ -27,6 +29,8 @@ from capsa.stores.targets.contents import read_descriptor
 from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import list_states
 
+_TRY_ANOTHER: Final = advise("If you have another target, run `capsa recover --from PLACE` with that one, too.")
+
 
 @dataclass(frozen=True, slots=True)
 class TargetSource:
@@ -42,25 +46,26 @@ class TargetSource:
         line = (await connection.link.ask(request, TargetAdded)).line
         done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
+        notes: list[Hint]
         if done.may_lack_newer:
             notes = [
                 f"The last update of {line.name} that can be read is from {show_moment(done.as_of)}, {age} ago."
-                " It may have a later update that cannot be read. If you have another target, run"
-                " 'capsa recover --from' with that one, too."
+                " It may have a later update that cannot be read." + _TRY_ANOTHER
             ]
         else:
             notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
         notes += describe_skipped(done, line.name)
         if done.lacking:
-            notes.append(
-                f"It lacks {count_of(done.lacking, 'block')}."
-                " If you have another target, run 'capsa recover --from' with that one, too."
-            )
+            notes.append(f"It lacks {count_of(done.lacking, 'block')}." + _TRY_ANOTHER)
         if done.lacking and done.complete_as_of:
             when = rfc3339(done.complete_as_of + 1)
             notes.append(
-                f"Its last complete update was on {show_moment(done.complete_as_of)}. To get the files of that time,"
-                f" run 'capsa bin restore --at {when}', then 'capsa restore FOLDER --at {when} -o DIR'."
+                f"Its last complete update was on {show_moment(done.complete_as_of)}."
+                + advise(
+                    "To get the files of that time, run `capsa bin restore --at={when}`, then "
+                    "`capsa restore FOLDER --at={when} -o DIR`.",
+                    when=when,
+                )
             )
         return SourceReport(notes, done.may_lack_newer)
 

@@ -56,6 +56,6 @@ def check_backup(
             web="Under Settings, let capsa unlock your keys.",
         )
         return Finding("backup", level, f"{bound}: the keys {when}.", remedy)
-    if not history.kept:
+    if not history.last_backup:
         return Finding("schedule", Level.NOTE, f"{rule.key} is not backed up yet.")
     return Finding("schedule", Level.OK, f"{rule.key} is backed up as scheduled.")

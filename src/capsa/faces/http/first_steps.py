@@ -24,12 +24,12 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
 from capsa.core.access import DeniedError
 from capsa.core.members.statements import check_name
-from capsa.core.text.advice import plain_message
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
 from capsa.faces.http.logins import Logins
 from capsa.faces.http.operations import Call, Confidential, Routes, as_json
+from capsa.faces.http.restorations import web_notes
 from capsa.faces.http.routes.backups import get_local_folder
 from capsa.faces.http.routes.login_links import keep_logged_in
 from capsa.faces.http.routes.login_links import routes as login_routes
@@ -191,7 +191,7 @@ class FirstSteps:
                 body.words, body.card, self._root, name=name, passphrase=passphrase, source=source, service=service
             )
             note_tried(self._root, SystemClock())
-            return Made(admitted=True, notes=tuple(map(plain_message, found.warnings)) if source else ())
+            return Made(admitted=True, notes=web_notes(found.advice) if source else ())
 
         return await self._make(call, make, body)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final, Literal, TypeAlias
@@ -12,15 +12,15 @@ from typing import Final, Literal, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice, Hint
 from capsa.api import AsyncClient
 from capsa.api.files.disk_names import name_of
 from capsa.api.restore.choice import describe_diverged, describe_flaws, describe_left_out, describe_unasked
 from capsa.api.restore.visits import OnWait
-from capsa.api.results import Restoration
+from capsa.api.results import Backup, Restoration
 from capsa.api.snapshots.listing import Snapshot
 from capsa.core.files.names import last_part
 from capsa.core.files.windows_names import describe_renamed
-from capsa.core.text.advice import plain_message
 from capsa.core.text.quantities import count_of
 from capsa.errors import BusyError, CapsaError, NotFoundError
 
@@ -48,6 +48,11 @@ class RestoreJob(Struct, frozen=True):
         return self.state in ("waiting", "running")
 
 
+def web_notes(notes: Iterable[Hint]) -> tuple[str, ...]:
+    """Return notes as the web UI words them, without those that help only at a terminal."""
+    return tuple(filter(None, (Advice.of(one).web for one in notes)))
+
+
 class Restorations:
     """The last job of each folder, since this server started."""
 
@@ -59,15 +64,23 @@ class Restorations:
         self.places: dict[str, Path] = {}
         """Where paused folders go, if the owner chose that."""
 
-    async def begin(self, key: str, into: Path | None = None, *, wait: bool = False) -> RestoreJob:
-        """Have a paused folder brought back, unless that is under way; `NotFoundError` if none has this key."""
-        if not any((folder.key, folder.state) == (key, "paused") for folder in (await self._client.backups()).folders):
+    async def begin(self, key: str, into: Path | None = None, *, wait: bool = False, device: str = "") -> RestoreJob:
+        """Have a paused folder brought back, unless that is under way; `NotFoundError` if none has this key.
+
+        With the id of a `device`, that computer's folder is only restored, and need not be paused.
+        """
+        named = (one for one in (await self._client.backups()).folders if one.key == key)
+        backup = next((one for one in named if (one.device == device if device else one.state == "paused")), None)
+        if backup is None:
             raise NotFoundError(f"No paused backup is called {key!r}.", "List the backups first.")
         if key in self.jobs and self.jobs[key].is_active:
             return self.jobs[key]
         if into is not None:
             self.places[key] = into / name_of(last_part(key))
-        return self._add(key, partial(self._bring_back, key, wait))
+        has_failed = key in self.jobs and self.jobs[key].state == "failed"
+        if backup.restored and not (device or has_failed or key in self.places):
+            return self._add(key, lambda on_wait: self._take_over(backup))
+        return self._add(key, partial(self._bring_back, key, device, wait))
 
     def restore(self, key: str, at: str | None, into: Path | None, *, wait: bool = False) -> RestoreJob:
         """Have a file or folder restored into a folder, or to where it came from; `BusyError` while it is."""
@@ -110,20 +123,27 @@ class Restorations:
             self._note(key, state="running")
             await work(on_wait)
         except CapsaError as error:
-            self._note(key, state="failed", waiting_for=(), problem=plain_message(f"{error.message} {error.hint}"))
+            self._note(key, state="failed", waiting_for=(), problem=(error.message + error.advice).web)
         except Exception:  # noqa: BLE001 - the page and the other folders go on
             _log.exception("a folder was not brought back")
             self._note(key, state="failed", problem="Something went wrong in the node. Its log says what.")
         next_may_begin.set()
 
-    async def _bring_back(self, key: str, wait: bool, on_wait: OnWait) -> None:
+    async def _take_over(self, backup: Backup) -> None:
+        """Resume the backup of a folder that was restored before its computer was replaced."""
+        self._note(backup.key, progress=Restoration(backup.key, backup.target, backup.last))
+        resumed = await self._client.resume_backup(backup.key)
+        self._note(backup.key, state="done", notes=web_notes(resumed.advice))
+
+    async def _bring_back(self, key: str, device: str, wait: bool, on_wait: OnWait) -> None:
         place = self.places.get(key)
         restored = await self._client.restore_backup(
             key, place, progress=lambda now: self._note(key, progress=now), wait=wait, on_wait=on_wait
         )
-        self._note(key, progress=restored, notes=tuple(map(plain_message, restored.notes)))
-        resumed = await self._client.resume_backup(key, place)
-        notes = tuple(map(plain_message, (*restored.notes, *resumed.notes)))
+        notes = web_notes(restored.advice)
+        self._note(key, progress=restored, notes=notes)
+        if not device:
+            notes += web_notes((await self._client.resume_backup(key, place)).advice)
         if restored.complete:
             self._note(key, state="done", notes=notes)
         else:
@@ -139,7 +159,7 @@ class Restorations:
             key, into, in_place=home, at=at, overwrite=home, progress=count, wait=wait, on_wait=on_wait
         )
         made = done.snapshot.created if done.snapshot else None
-        notes = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
+        notes: list[Hint] = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
         if done.continued and done.newer:
             notes.append("This continued an unfinished restore. The backups that were made since were not used.")
         elif done.newer:
@@ -155,7 +175,7 @@ class Restorations:
             key,
             state="done" if done.complete else "failed",
             progress=Restoration(key, done.path, made, done.restored, done.size, done.files, done.size, done.failed),
-            notes=tuple(notes),
+            notes=web_notes(notes),
             readable=done.readable,
             problem="" if done.complete else problem,
         )

@@ -9,24 +9,24 @@ from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from typing import Final
 
+from capsa.advice import advise, join_advice
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.create import FROM_DISK_HINT, is_home_of, recovering
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
-from capsa.api.members.replacement import list_replaceable, replace_computer
+from capsa.api.members.replacement import NO_MEMBER_KNOWN, find_replaced, list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.recovery import find_source
 from capsa.api.results import Backups, RecoveredHome
 from capsa.api.schedule.backups import list_backups
-from capsa.api.snapshots.listing import find_backed_up
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
 from capsa.core.snapshots.selector import ID_SHOWN as SNAPSHOT_ID_SHOWN
 from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
 from capsa.core.text.quantities import count_of
-from capsa.errors import CapsaError, UsageError
+from capsa.errors import CapsaError, RefusedError, UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.commands.resume import backup_lines
@@ -34,14 +34,20 @@ from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.prompts import ask_shown, ask_whether, ask_words, read_or_paste, somebody_is_there
+from capsa.faces.cli.keys.prompts import (
+    ask_shown,
+    ask_whether,
+    ask_words,
+    is_interactive,
+    read_or_paste,
+    somebody_is_there,
+)
 from capsa.faces.cli.losses import warnings_of
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.faces.cli.runner import run
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, service_of
-from capsa.shell import quote
 
 EXPLANATION: Final = (
     "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "
@@ -54,7 +60,8 @@ EXPLANATION: Final = (
     "and copies your data from there. If blocks are still missing, repeat the command with another location.\n\n"
     "--replaces permanently revokes one of your computers that is lost, unless that computer still answers. This "
     "computer then takes over its folders for backups, snapshots and --mirror. At a terminal, the command asks which "
-    "computer to replace; --replaces '' replaces none."
+    "computer to replace; --replaces '' replaces none. Either way, 'capsa resume --restore' then restores your "
+    "folders."
 )
 EXAMPLES: Final = (
     ("capsa recover --from /media/usb", "recover from a backup disk; the command asks for the 24 recovery words"),
@@ -75,11 +82,13 @@ EXAMPLES: Final = (
 )
 _WHICH: Final = (
     "\nDoes this computer replace a lost one? The lost computer is revoked permanently, and this one takes over its "
-    "folders.\n"
+    "backups.\nYou can restore your folders either way, and replace the computer later.\n"
 )
-_INCOMPLETE: Final = "The recovery is incomplete. 'capsa verify' names what is missing; you can restore the rest."
-_MAYBE_INCOMPLETE: Final = (
-    "The recovery is incomplete, so your newest files may be missing. You can restore the files that 'capsa ls' lists."
+_INCOMPLETE: Final = advise(
+    "The recovery is incomplete. `capsa verify` names what is missing; you can restore the rest."
+)
+_MAYBE_INCOMPLETE: Final = advise(
+    "The recovery is incomplete, so your newest files may be missing. You can restore the files that `capsa ls` lists."
 )
 _NUMBER: Final = "Type its number, or press Enter for none: "
 
@@ -109,6 +118,8 @@ def add_options(parser: ArgumentParser) -> None:
     add_service(parser)
     parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer (default: host name)")
     parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and take over its folders")
+    parser.add_argument("--yes", action="store_true", help="with --replaces: do not ask for confirmation")
+    parser.add_argument("--verbose", action="store_true", help="also print ids and notes that concern only networks")
     add_keys(parser, making=True)
 
 
@@ -131,7 +142,7 @@ def main(options: Namespace, screen: Screen) -> Exit:
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
     recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
-    return run(_recover(recovery, options.replaces, screen, names_folders=source is not None))
+    return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))
 
 
 async def _recover(
@@ -139,10 +150,14 @@ async def _recover(
     replaces: str | None,
     screen: Screen,
     *,
-    names_folders: bool,
+    verbose: bool,
 ) -> Exit:
     async with recovery as (connection, home):
-        show_ids(home, screen)
+        shows_network = verbose or bool(home.others or home.answered)
+        if shows_network:
+            show_ids(home, screen)
+        else:
+            screen.result(f"home     {home.home}")
         screen.result(f"files    {home.files}")
         if home.computers and home.others == 1:
             screen.result(f"answered {count_of(home.computers, 'other computer')} of yours")
@@ -153,28 +168,54 @@ async def _recover(
         replaced, backups = None, Backups()
         try:
             name = await _ask_which(connection, screen) if replaces is None else replaces
-            replaced = await _replace(connection, name, screen) if name else None
+            replaced = await _replace(connection, name, screen, verbose=verbose) if name else None
             backups = await _name_backups(connection, screen)
         finally:  # the home is recovered all the same
             found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
             damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
             lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}
             screen.document({**ids_of(home), **found, **lacks, "replaced": replaced, "backups": backups})
-        if names_folders:
-            resumable = {one.key for one in backups.folders if one.state in ("paused", "here")}
-            for key in sorted(await find_backed_up(connection) - resumable):
-                screen.say(safe_line(f"To restore {key}: capsa restore {quote(key)} -o restored"))
     if not home.complete:
-        screen.warn(_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE)
-        return Exit.INTEGRITY
-    screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
-    return Exit.DONE
+        screen.warn((_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE).text)
+    screen.say("")
+    if shows_network:
+        screen.say(advise("Start the node with `capsa up`.").text)
+    _show_next_step(backups, screen, has_replaced=bool(replaced))
+    return Exit.DONE if home.complete else Exit.INTEGRITY
+
+
+def _show_next_step(backups: Backups, screen: Screen, *, has_replaced: bool) -> None:
+    states = ("paused",) if has_replaced else ("paused", "stopped", "elsewhere")
+    folders = [one for one in backups.folders if one.state in states]
+    if not folders:
+        step = advise("List your files with `capsa ls`, and fetch them with `capsa get PATH`.")
+    elif any(one.warning for one in folders):
+        step = advise("Read the warning above first. To restore the newest backups anyway: `capsa resume --restore`")
+    elif has_replaced and all(one.restored for one in folders):
+        step = advise("Next, take over the backups of the restored folders: `capsa resume --restore`")
+    else:
+        step = advise("Next, restore your folders: `capsa resume --restore`")
+    screen.say(step.text)
 
 
 async def _replace_at_home(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True, members=True) as connection:
-        replaced = await _replace(connection, options.replaces, screen)
-        screen.document({"replaced": replaced, "backups": await _name_backups(connection, screen)})
+        name = options.replaces
+        if is_interactive(screen) and not options.yes:  # many messages suggest this command
+            name = await _confirm_revoking(connection, name)
+        replaced = await _replace(connection, name, screen, verbose=options.verbose)
+        backups = await _name_backups(connection, screen)
+        screen.document({"replaced": replaced, "backups": backups})
+        _show_next_step(backups, screen, has_replaced=True)
+
+
+async def _confirm_revoking(connection: HomeConnection, name: str) -> str:
+    """Return the id of the computer that a name means; raise `RefusedError` unless it may be revoked."""
+    lost = await find_replaced(connection, name)
+    question = f"Revoke {safe_line(lost.name)} ({lost.node[:ID_SHOWN]}) permanently, and take over its backups? [y/N] "
+    if lost.state != "revoked" and not await ask_whether(question, connection.workers, instead="Give --yes."):
+        raise RefusedError("Nothing was revoked.")
+    return lost.node
 
 
 async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
@@ -184,18 +225,23 @@ async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
     for target in backups.targets:
         screen.result(safe_line(f"target   {target.sentence} {target.advice}".strip()))
     if "elsewhere" in {one.state for one in backups.folders} | {one.state for one in backups.targets}:
-        screen.note("If a computer is lost, 'capsa recover --replaces NAME' lets this computer take over its backups.")
+        screen.note(
+            advise(
+                "If a computer is lost, `capsa recover --replaces NAME` lets this computer take over its backups."
+            ).text
+        )
     return backups
 
 
-async def _replace(connection: HomeConnection, name: str, screen: Screen) -> str:
+async def _replace(connection: HomeConnection, name: str, screen: Screen, *, verbose: bool) -> str:
     """Replace a computer, and return its id."""
     done = await replace_computer(connection, name)
     screen.say(f"This computer replaces {show_name(done.name, done.node)}, which is revoked.")
     for warning in warnings_of(done.revocation.loss):
         screen.note(warning)
     for note in done.notes:
-        screen.note(safe_line(note))
+        if note != NO_MEMBER_KNOWN or verbose or screen.json:
+            screen.note(safe_line(note))
     return done.node
 
 
@@ -254,8 +300,8 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
         return entropy, _card(kit)
     except UsageError as error:
         problem, advice = (error.message, error.hint) if has_card(kit) else ("This kit has no contact card.", "")
-        other = "A card from any member ('capsa card') does as well: give it as CARD in addition to --kit."
-        hint = f"{advice.removesuffix(FROM_DISK_HINT.text)}{other} {FROM_DISK_HINT}"
+        other = advise("A card from any member (`capsa card`) does as well: give it as CARD in addition to --kit.")
+        hint = join_advice(advice.removesuffix(FROM_DISK_HINT.text).strip(), other, FROM_DISK_HINT)
         raise UsageError(problem, hint) from None
 
 
@@ -276,7 +322,7 @@ def _card_text(given: str | None) -> str:
     if given.lower().startswith("s3://"):
         raise UsageError("This is a bucket, not a contact card.", "To recover from it, give it with --from.")
     if os.path.isdir(given):  # noqa: PTH112 - unlike `Path`, this does not raise for a long card
-        hint = f"To recover from it, give it with --from: capsa recover --from {quote(given)}"
+        hint = advise("To recover from it, give it with --from: `capsa recover --from={place}`", place=given)
         raise UsageError(f"{given} is a folder, not a contact card.", hint)
     with _mentioning_disks():
         return read_pasted(given, "a contact card")
@@ -288,7 +334,7 @@ def _mentioning_disks() -> Iterator[None]:
     try:
         yield
     except CapsaError as error:
-        error.hint = f"{error.hint} {FROM_DISK_HINT}".strip()
+        error.advice += FROM_DISK_HINT
         raise
 
 

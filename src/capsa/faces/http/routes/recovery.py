@@ -9,9 +9,8 @@ from msgspec.structs import replace
 
 from capsa.api.members.replacement import Computer, Replacement
 from capsa.api.results import Backups, Resumption
-from capsa.core.text.advice import plain_message
 from capsa.faces.http.operations import Call, Routes, is_from_page
-from capsa.faces.http.restorations import Restorations, RestoreJob
+from capsa.faces.http.restorations import Restorations, RestoreJob, web_notes
 from capsa.faces.http.routes.members import Id
 
 _RESTORATIONS: Final = "/api/v1/restorations"
@@ -42,6 +41,8 @@ class PausedFolder(Struct, frozen=True):
 
     key: str
     wait: bool = False
+    device: Id | None = None
+    """A computer that this one need not have replaced. Its folder is restored, and no backup is resumed."""
 
 
 class Resuming(Struct, frozen=True):
@@ -75,13 +76,13 @@ async def get_backups(call: Call) -> Backups:
     found = await call.client.backups()
     if not is_from_page(call.request):
         return found
-    return replace(found, folders=tuple(replace(one, refusal=plain_message(one.refusal)) for one in found.folders))
+    return replace(found, folders=tuple(replace(one, refusal=one.doubt) for one in found.folders))
 
 
 @routes.add("POST", _RESTORATIONS, status=202)
 async def restore_backup(call: Call, body: PausedFolder) -> RestoreJob:
     """Restore a paused folder, then resume its backup."""
-    return await restorations_of(call).begin(body.key, wait=body.wait)
+    return await restorations_of(call).begin(body.key, wait=body.wait, device=body.device or "")
 
 
 @routes.add("POST", f"{_RESTORATIONS}/stop")
@@ -100,7 +101,7 @@ async def get_restorations(call: Call) -> RestoreJobs:
 async def resume_backup(call: Call, body: Resuming) -> Resumption:
     """Resume a paused backup."""
     done = await call.client.resume_backup(body.key, restorations_of(call).places.get(body.key), anyway=body.anyway)
-    return replace(done, notes=tuple(map(plain_message, done.notes))) if is_from_page(call.request) else done
+    return replace(done, notes=web_notes(done.advice)) if is_from_page(call.request) else done
 
 
 @routes.add("POST", "/api/v1/backups/dismiss")

@@ -1,0 +1,61 @@
+"""Choose the folders that "restore all folders" means on a recovered computer."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
+from capsa.api.home.places import without_links
+from capsa.api.schedule.backups import FoundBackup, advise_naming_place, find_backups
+from capsa.api.schedule.resume import refuse_place
+from capsa.api.snapshots.listing import backed_up_by, find_backed_up, find_snapshots
+from capsa.core.backups import Candidate, choose_for_restore
+from capsa.core.files.names import folders_of
+from capsa.errors import RefusedError
+
+
+class FolderPlan(Struct, frozen=True):
+    """What is to become of the backed-up folders of the owner's other computers."""
+
+    chosen: list[FoundBackup]
+    """The folders to restore to their recorded paths, in this order."""
+    refused: dict[str, RefusedError] = {}
+    """By their keys, why further folders are restored only to a path that the user names."""
+    others: list[FoundBackup] = []
+    """The folders of computers that do not seem to be lost. They are restored only if the user names them."""
+
+
+async def plan_all_folders(connection: HomeConnection) -> FolderPlan:
+    """Plan to restore the folders of the lost computers, whether or not this computer has replaced them."""
+    home, found = connection.home, (await find_backups(connection))[1]
+    own = backed_up_by(one for one in await find_snapshots(connection) if one.maker == home.node)
+    own |= {one.shown.key for one in found if one.shown.state == "here"}
+    found = [one for one in found if one.shown.state == "paused" or one.shown.key not in own]
+    online = {line.node for line in await ask_peers(connection.link) if line.state == "alive"}
+    candidates = [
+        Candidate(one.shown.key, one.shown.state == "paused", one.record.device in online, one.time) for one in found
+    ]
+    has_replaced = bool((await connection.roster()).predecessors(home.node))
+    wanted = [found[index] for index in choose_for_restore(candidates, has_replaced=has_replaced)]
+
+    by_place, refused = dict[Path, FoundBackup](), dict[str, RefusedError]()
+    for one in wanted:
+        key, target = one.shown.key, one.shown.target
+        if refusal := refuse_place(one.shown, home.root):
+            refused[key] = refusal
+        elif (first := by_place.setdefault(without_links(Path(target)), one)) is not one:
+            refused[key] = RefusedError(f"{target} is also the place of {first.shown.key}.", advise_naming_place(key))
+    keys = {one.shown.key for one in wanted}
+    return FolderPlan(list(by_place.values()), refused, [one for one in found if one.shown.key not in keys])
+
+
+async def find_file_outside_backups(connection: HomeConnection, plan: FolderPlan) -> str:
+    """Return the key of a stored file that is in no backed-up folder, such as an upload; nothing if there is none."""
+    folders = {*await find_backed_up(connection), *plan.refused, *(one.shown.key for one in plan.chosen + plan.others)}
+    async for view in (await connection.contents()).scan():
+        if folders.isdisjoint((view.key, *folders_of(view.key))):
+            return view.key
+    return ""

@@ -1,0 +1,58 @@
+"""Remember which folders of other computers were restored completely, and where.
+
+A folder can be restored before its computer is replaced. The owner may change it in the meantime, so taking over its
+backup later must not restore it a second time.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.core.backups import SettingsRecord, mark_of
+
+_PREFIX: Final = "restored-"
+
+
+class _Note(Struct, frozen=True, array_like=True):
+    """One complete restore. If this note is lost, the restore is offered again."""
+
+    path: bytes
+    """Where the folder was restored."""
+    snapshot: str
+    """The id of the folder's newest snapshot at that time."""
+    written: int
+    """When the folder's computer had last written its record. A later record shows that the computer is in use."""
+
+
+def note_restored(root: Path, record: SettingsRecord, key: str, snapshot: str, place: Path) -> None:
+    """Note that a computer's folder, whose newest snapshot has this id, was restored completely to a place."""
+    note = _Note(os.fsencode(place), snapshot, record.written)
+    HomeNotes(root).write(_name_of(record.device, key), msgspec.msgpack.encode(note))
+
+
+def find_restored(root: Path, record: SettingsRecord, key: str, snapshot: str) -> Path | None:
+    """Return where a computer's folder was restored; None if it is gone, or if it has been backed up since."""
+    with suppress(msgspec.DecodeError):
+        note = msgspec.msgpack.decode(HomeNotes(root).read(_name_of(record.device, key)), type=_Note)
+        is_current = (note.snapshot, note.written) == (snapshot, record.written)
+        if is_current and has_content(place := Path(os.fsdecode(note.path))):
+            return place
+    return None
+
+
+def has_content(place: Path) -> bool:
+    """Whether a path is a file, or a folder that is not empty."""
+    with suppress(OSError):
+        return place.is_file() or any(place.iterdir())
+    return False
+
+
+def _name_of(device: bytes, key: str) -> str:
+    return _PREFIX + mark_of(device, key).hex()
