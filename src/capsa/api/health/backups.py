@@ -41,7 +41,8 @@ def check_backups(
     known, records, findings = kept_histories(home.root, now), read_records(home.root), []
     if known and not serving:
         message = f"No node is running, so {count_of(len(known), 'folder is', 'folders are')} not being backed up."
-        findings.append(Finding("backup", Level.ERROR, message, advise("Start the node with `capsa up`.")))
+        start = advise("Run `capsa service install`, so that the node always runs in the background.")
+        findings.append(Finding("backup", Level.ERROR, message, start))
     if not known and records.folders:
         findings += _check_settings(home)
     until, needed = math.inf, [next_run_by(*one) for one in known]

@@ -25,6 +25,7 @@ from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
+from capsa.core.text.times import show_day
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 
 NO_MEMBER_KNOWN: Final = advise(
@@ -152,7 +153,7 @@ def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> 
     if len({roster.successor_of(node) for node in meant}) == 1:
         return max(meant, key=lambda node: len(roster.predecessors(node)))
     listed = ", ".join(
-        f"{_called(node, roster)}{f' last seen {seen:%Y-%m-%d}' if (seen := devices[node].seen) else ''}"
+        f"{_called(node, roster)}{f' last seen {show_day(seen.timestamp())}' if (seen := devices[node].seen) else ''}"
         for node in meant or devices
     )
     if meant:
