@@ -29,7 +29,7 @@ from capsa.core.ids import format_id
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import Hardness, SealedKeystore
 from capsa.core.messages import Get, Sync
-from capsa.errors import IntegrityError, LockedError, UnreachableError
+from capsa.errors import CapsaError, IntegrityError, LockedError, UnreachableError
 from capsa.node.members.membership import Members
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.runtime import loop_time
@@ -566,7 +566,7 @@ def test_the_node_fetches_nothing_if_it_cannot_note_that_it_did(family):
         (family.root / "drill.json.new").mkdir()
 
         async def work(connection):
-            with pytest.raises(IsADirectoryError):
+            with pytest.raises(CapsaError, match="json cannot be written: Is a directory"):
                 await UnattendedDrill(connection, 10**6, 1.0, lambda: False).try_once()
 
         await family.connected(work)

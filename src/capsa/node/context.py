@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
@@ -15,6 +16,8 @@ from capsa.runtime import Clock, Entropy, Lane, Workers
 
 P = ParamSpec("P")
 R = TypeVar("R")
+
+_log = logging.getLogger(__name__)
 
 
 class NodeContext(Struct, frozen=True):
@@ -49,6 +52,7 @@ class Component:
         try:
             return decode(kind, stored, size_max=size_max, grown=True) if stored else None
         except FormatError:
+            _log.warning("The value '%s' in state.db is damaged, and is ignored.", key)
             return None
 
     async def _save_value(self, key: str, value: Struct) -> None:

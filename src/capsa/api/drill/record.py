@@ -7,37 +7,40 @@ drill.proven   while the node's drill takes several tries: what has come back so
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
-
-import msgspec
 
 from capsa.api.home.folder import read_note
 from capsa.core.drill import DrillHistory, pack_proven, unpack_proven
 from capsa.platform.durable_files import remove_file
-from capsa.platform.locks import folder_locked
+from capsa.stores.health_records import RecordKind, as_json
 from capsa.stores.ownership import write_file
 
-_HISTORY: Final = "drill.json"
+DRILLS: Final = RecordKind("drills", "drill.json", as_json(DrillHistory, "problem"))
 _PROVEN: Final = "drill.proven"
 _PROVEN_SIZE_MAX: Final = 32 * 1024**2
 """A million blocks: the lists of a hundred million files. What is beyond it is fetched again."""
 
 
 def read_drills(root: Path) -> DrillHistory:
-    """Return the history; an empty one if the file is missing or damaged."""
-    return DrillHistory.parse(read_note(root, _HISTORY))
+    """Return the history; an empty one if the file is missing or unreadable, so that a drill is due."""
+    return DRILLS.get(root) or DrillHistory()
 
 
 def change_drills(root: Path, change: Callable[[DrillHistory], DrillHistory]) -> DrillHistory:
-    """Change the history, one process at a time, and return it; raises `OSError`."""
-    with folder_locked(root):
-        before = read_drills(root)
-        if (after := change(before)) != before:
-            write_file(root / _HISTORY, msgspec.json.encode(after))
-        if not after.tries:
-            remove_file(root / _PROVEN, missing_ok=True)
-        return after
+    """Change the history, one process at a time, and return it. Raises `CapsaError` if the disk refuses."""
+    empty = DrillHistory()
+
+    def change_stored(stored: DrillHistory | None) -> DrillHistory | None:
+        changed = change(stored or empty)
+        return None if changed == empty else changed
+
+    after = DRILLS.update(root, change_stored) or empty
+    if not after.tries:
+        with suppress(OSError):  # the next drill has another seed, and ignores the file
+            remove_file(root / _PROVEN)
+    return after
 
 
 def read_proven(root: Path, seed: bytes) -> set[bytes]:

@@ -61,7 +61,7 @@ async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill
         overtaken = latest.problem and latest.failed != history.failed  # by a drill whose losses this one did not try
         return latest if overtaken and not has_lost_files else latest.after(done, suspects, now)
 
-    with suppress(OSError):  # a full disk is no reason to withhold the result
+    with suppress(CapsaError):  # a full disk is no reason to withhold the result
         await connection.workers.run(Lane.DISK, change_drills, root, record)
     return done
 

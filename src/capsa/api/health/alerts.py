@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
+import re
 from pathlib import Path
 from typing import Final, Self
 
@@ -17,11 +17,22 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, UnreachableError, UsageError
 from capsa.net.tls import TlsFiles
 from capsa.runtime import Lane, Workers
-from capsa.stores.ownership import write_file
+from capsa.stores.health_records import Codec, RecordKind
 
 ANSWER_S: Final = 20.0
 _REMEDY: Final = "Check the URL under Settings, Alerts in the web UI, and send a test there."
 _log = logging.getLogger(__name__)
+
+
+def _parse_failure(data: bytes) -> str | None:
+    return data.decode() if re.match(rb"[0-9a-f]{8}\n.", data) else None
+
+
+ALERT_FAILURES: Final = {
+    service: RecordKind(f"messages to {service.noun}", f"{service}-failure.txt", Codec(str.encode, _parse_failure))
+    for service in Service
+}
+"""By service, the last delivery if it failed: a line with the digest of the URL, and then a sentence on the failure."""
 
 
 class Destinations(Struct, frozen=True):
@@ -50,7 +61,7 @@ async def deliver(root: Path, to: Destinations, alert: Alert, workers: Workers) 
     except CapsaError as error:
         reason = error.message.rstrip(".")
     failure = reason and f"The last message to {alert.service.noun} was not delivered: {reason}."
-    await workers.run(Lane.DISK, _record, _file_of(root, alert.service), url, failure)
+    await workers.run(Lane.DISK, _record, root, alert.service, url, failure)
     return failure
 
 
@@ -65,11 +76,9 @@ async def send_test(home: Home, service: Service, workers: Workers) -> None:
 
 def last_failure(root: Path, service: Service) -> str:
     """Return why the last delivery to a service failed; nothing if it did not, or if its URL has changed since."""
-    with suppress(OSError):
-        digest, _, failure = _file_of(root, service).read_text("utf-8", "replace").partition("\n")
-        url = Destinations.of(settings_or_defaults(root)).urls.get(service)
-        return failure if url and digest == _digest(url) else ""
-    return ""
+    digest, _, failure = (ALERT_FAILURES[service].get(root) or "").partition("\n")
+    url = failure and Destinations.of(settings_or_defaults(root)).urls.get(service)
+    return failure if url and digest == _digest(url) else ""
 
 
 def check_alerts(root: Path) -> list[Finding]:
@@ -78,18 +87,11 @@ def check_alerts(root: Path) -> list[Finding]:
     return [Finding("alerts", Level.WARNING, failure, _REMEDY) for failure in failures if failure]
 
 
-def _record(path: Path, url: str, failure: str) -> None:
+def _record(root: Path, service: Service, url: str, failure: str) -> None:
     try:
-        if failure:
-            write_file(path, f"{_digest(url)}\n{failure}".encode())
-        else:
-            path.unlink(missing_ok=True)
-    except OSError as error:
-        _log.warning("%s cannot be written: %s", path.name, error.strerror)
-
-
-def _file_of(root: Path, service: Service) -> Path:
-    return root / f"{service}-failure.txt"
+        ALERT_FAILURES[service].put(root, f"{_digest(url)}\n{failure}" if failure else None)
+    except CapsaError as error:
+        _log.warning("%s", error.message)
 
 
 def _digest(url: str) -> str:

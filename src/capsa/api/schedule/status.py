@@ -33,6 +33,7 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError, from_os_error
 from capsa.platform.durable_files import write_at
 from capsa.platform.locks import lock_file
+from capsa.stores.health_records import RecordKind, as_json
 from capsa.stores.ownership import make_folder, open_or_create, write_file
 
 if TYPE_CHECKING:
@@ -46,7 +47,6 @@ _COMMANDS_MAX: Final = 256
 RECORDS_FILE: Final = "kept.json"
 TROUBLES_FILE: Final = "problems.json"
 _SETTINGS_FILE: Final = "settings.json"
-_BACKUPS_FILE: Final = "backups.json"
 _log = logging.getLogger(__name__)
 
 
@@ -69,14 +69,20 @@ class KnownBackups(Struct, frozen=True):
     targets: tuple[OtherTarget, ...] = ()
 
 
+RUNS: Final = RecordKind("scheduled backups", RECORDS_FILE, as_json(KeptRecords, "folders"))
+OTHER_BACKUPS: Final = RecordKind(
+    "the backups of your other computers", "backups.json", as_json(KnownBackups, "folders"), is_cache=True
+)
+
+
 def read_records(root: Path) -> KeptRecords:
     """Return the history of all folders; none if the file is missing or damaged: then they are looked through again."""
-    return _read(root / RECORDS_FILE, KeptRecords) or KeptRecords()
+    return RUNS.get(root) or KeptRecords()
 
 
 def write_records(root: Path, records: KeptRecords) -> None:
     """Save the history of all folders. If the disk is full, the node goes on, and remembers it until it ends."""
-    _write(root / RECORDS_FILE, records)
+    _put(root, RUNS, records)
 
 
 def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, Trouble]:
@@ -87,6 +93,13 @@ def read_troubles(root: Path, name: str = TROUBLES_FILE) -> dict[Problem, Troubl
 def write_troubles(root: Path, troubles: Mapping[Problem, Trouble], name: str = TROUBLES_FILE) -> None:
     """Save problems, as `write_records`."""
     _write(root / name, troubles)
+
+
+def _put(root: Path, kind: RecordKind[T], record: T | None) -> None:
+    try:
+        kind.put(root, record)
+    except CapsaError as error:
+        _log.warning("%s", error.message)
 
 
 def _read(path: Path, kind: type[T]) -> T | None:
@@ -259,10 +272,9 @@ def note_settings(root: Path, record: SettingsRecord) -> None:
 
 def known_backups(root: Path) -> KnownBackups:
     """Return the kept folders of the owner's other computers, as they were last seen with open keys."""
-    return _read(root / _BACKUPS_FILE, KnownBackups) or KnownBackups()
+    return OTHER_BACKUPS.get(root) or KnownBackups()
 
 
 def note_backups(root: Path, backups: KnownBackups) -> None:
     """Save what `known_backups` returns, as `write_records`."""
-    if backups != known_backups(root):
-        _write(root / _BACKUPS_FILE, backups)
+    _put(root, OTHER_BACKUPS, None if backups == KnownBackups() else backups)
