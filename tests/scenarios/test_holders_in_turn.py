@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupOrder
 from capsa.api.backup.run import back_up
+from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.verdict import ask_health
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
@@ -396,10 +396,10 @@ def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, 
         else:
             assert f"Snapshot {last[:8]} of the computer that this one replaces" in await status()
             assert (await back_up_restored()).late.id == last
-            await net.at("new", confirm_changes)  # as after a mass change in any folder
+            await net.at("new", acknowledge)  # as after a mass change in any folder
             assert (await back_up_restored()).late.id == last
             await net.restore("new", at=last, overwrite=True)
-            await net.at("new", confirm_changes, "docs")
+            await net.at("new", acknowledge, "docs")
         net.check_restored()
         assert (await back_up_restored()).late is None
         assert last not in [one.id for one in await net.at("new", find_snapshots)]

@@ -8,10 +8,10 @@ import dataclasses
 import msgspec
 import pytest
 
-from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.copies.reconciliation import repair_copies, verify_and_count
 from capsa.api.drill.run import drill
 from capsa.api.drill.unattended import UnattendedDrill
+from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.verdict import ask_health, assess
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.members.replacement import replace_computer
@@ -56,7 +56,7 @@ def test_nothing_reports_success_until_the_loss_is_acknowledged(tmp_path, replac
         assert (await ann.at("new", verify_and_count)).lost_catalogs == ("ann",)
         assert (await ann.at("new", repair_copies)).lost_catalogs == ("ann",)
         assert WARNING in (await ann.at("new", assess)).verdict.problems[Problem.DAMAGE]
-        await ann.at("new", confirm_changes)
+        await ann.at("new", acknowledge)
         await restart(ann)
         health = await health_of(ann, locked=True)
         assert health.safety is Safety.WORKING and WARNING in health.sentence
@@ -240,5 +240,23 @@ def test_computers_that_replace_each_other_from_new_drives_report_no_loss(tmp_pa
             await asyncio.sleep(1)
             await replace(ann, old, by=new)
             assert not (await ann.at(new, repair_copies)).lost_catalogs
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_damaged_count_does_not_hide_the_loss(tmp_path, monkeypatch):
+    async def save_damaged(self, name, kept):
+        await self._on_disk(self._state.set_value, name, b"\xc1")
+
+    async def main(world):
+        with monkeypatch.context() as patch:
+            patch.setattr(LastCount, "_save_value", save_damaged)
+            ann = await lose_the_catalog(world, tmp_path)
+            await ann.add(SimDrive(), SECOND, at="new")
+        await restart(ann)
+        assert (await ann.update("new", locked=True)).may_lack_inherited
+        assert (await health_of(ann, locked=True)).safety is Safety.WORKING
+        assert WARNING in (await health_of(ann)).sentence
 
     simulate(main, 0)

@@ -10,12 +10,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Self, Unpack
 
-from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupSummary
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
-from capsa.api.catalog.conflicts import acknowledge_conflicts
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.catalog.lookup import refuse_caps, view_now
 from capsa.api.copies import compaction, holders, offload
@@ -31,8 +29,9 @@ from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
 from capsa.api.files.shares import share
+from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.warnings import Topic
 from capsa.api.home.connection import HomeConnection
-from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
@@ -480,14 +479,15 @@ class AsyncClient(OpenHome):
         This also accepts the current versions of files with a `conflict`. Returns how many deleted or changed files in
         other folders are still reported.
         """
-        connection = await self._unlocked()
-        left = await confirm_changes(connection, folder)
-        await acknowledge_conflicts(connection, folder)
-        return left
+        return (await acknowledge(await self._unlocked(), folder, topics=(Topic.CHANGES, Topic.CONFLICTS))).left
 
     async def acknowledge_lost_catalogs(self) -> list[str]:
         """Accept that the catalogs of revoked computers are lost, and return the names of these computers."""
-        return await acknowledge_lost_catalogs(await self._unlocked())
+        return (await acknowledge(await self._unlocked(), topics=(Topic.LOST_CATALOGS,))).lost_catalogs
+
+    async def acknowledge_unreadable_records(self) -> list[str]:
+        """Discard the health records that cannot be read, and return their paths within the data directory."""
+        return (await acknowledge(await self._unlocked(), topics=(Topic.UNREADABLE_RECORDS,))).unreadable_records
 
     async def meant(self, folder: str = "") -> int:
         """Call `acknowledge`, which had this name in earlier releases."""

@@ -8,7 +8,6 @@ from enum import StrEnum
 from itertools import islice
 from typing import Annotated, Final
 
-import msgspec
 from blake3 import blake3
 from msgspec import Meta, Struct
 from msgspec.structs import replace
@@ -187,14 +186,6 @@ class DrillHistory(Struct, frozen=True):
     seed: bytes = b""
     tries: int = 0
     tried: float = 0.0
-
-    @classmethod
-    def parse(cls, data: bytes) -> DrillHistory:
-        """Return the history in some JSON; an empty one if that is damaged, so that a drill is due."""
-        try:
-            return msgspec.json.decode(data, type=cls)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            return cls()
 
     def is_due(self, now: float) -> bool:
         """Whether the node is to try now. A time to come is that of a wrong clock, and holds up nothing."""

@@ -98,6 +98,12 @@ class RecordKind(Struct, Generic[T], frozen=True):
     is_cache: bool = False
     """Whether each write computes the whole record from the catalog. Replacing a damaged one then loses nothing."""
 
+    def parse(self, data: bytes) -> T | None:
+        """Return the record in the content of a file; None if the content is damaged."""
+        with suppress(ValueError, msgspec.DecodeError, RecursionError):
+            return self.codec.decode(data)
+        return None
+
     def read(self, root: Path) -> Reading[T]:
         """Return all records of this kind in a data directory."""
         records, reasons = dict[str, T](), dict[Path, str]()
@@ -201,10 +207,9 @@ class RecordKind(Struct, Generic[T], frozen=True):
                 data = file.read()
         except FileNotFoundError:
             return None
-        with suppress(ValueError, msgspec.DecodeError, RecursionError):
-            if (record := self.codec.decode(data)) is not None:
-                return record
-        raise _DamagedError
+        if (record := self.parse(data)) is None:
+            raise _DamagedError
+        return record
 
 
 class _DamagedError(Exception):

@@ -17,13 +17,14 @@ import pytest
 from msgspec.structs import replace
 
 import capsa
+from capsa.api.health.warnings import check_warnings
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.file_warnings import acknowledge_file_warnings, check_file_warnings, note_file_warnings
+from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.verification import CopyVerifier
@@ -385,10 +386,11 @@ async def test_files_that_failed_on_another_computer_are_named_beside_this_compu
     async def named():
         async with desktop.client() as client:
             await client.backups()
-        return sorted(one.message.split()[0] for one in check_file_warnings(desktop.root))
+        return sorted(one.message.split()[0] for one in check_warnings(desktop.root))
 
     assert await named() == ["documents/diary", "documents/own"]
-    acknowledge_file_warnings(desktop.root, "documents")
+    async with desktop.client() as client:
+        await client.acknowledge("documents")
     assert await named() == []
 
 
@@ -399,12 +401,12 @@ async def test_a_replacement_knows_the_marked_files_and_its_restore_is_no_succes
         keep_changing(patch, laptop.documents / "database")
         await laptop.night()
     new = await house.next("new", "laptop")
-    assert "documents/database changed" in check_file_warnings(new.root)[0].message
+    assert "documents/database changed" in check_warnings(new.root)[0].message
     words = ("resume", "documents", "--restore")
     outcome = await asyncio.to_thread(processes.run, new.root, *words, environment={"HOME": str(new.user)})
     assert (outcome.code, outcome.documents[0]["changing"]) == (1, ["documents/database"])
     await new.night()
-    assert not check_file_warnings(new.root)
+    assert not check_warnings(new.root)
 
 
 async def test_files_are_not_given_up_while_a_member_may_have_them(house):

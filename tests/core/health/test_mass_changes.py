@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from capsa.api.backup import mass_changes
 from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
 from capsa.core.catalog.labels import Labels, with_labels
 from capsa.core.catalog.notes import as_entries
@@ -83,10 +84,10 @@ def test_a_problem_lasts_until_it_was_meant():
 
 def test_the_note_is_frozen():
     vectors = vectors_of("way_back")
-    watch = ChangeWatch.parse(vectors["changes"].encode())
+    watch = mass_changes.WATCH.parse(vectors["changes"].encode())
     assert watch == ChangeWatch(1, 2, 3, 4, 5, 6, {"photos": 7})
     assert msgspec.json.encode(watch).decode() == vectors["changes"]
-    assert {ChangeWatch.parse(text.encode()) for text in vectors["changes_must_fail"]} == {None}
+    assert {mass_changes.WATCH.parse(text.encode()) for text in vectors["changes_must_fail"]} == {None}
 
 
 @pytest.mark.parametrize(("stored_at", "hit"), [(3, 0), (2, 30)], ids=["brief", "old"])

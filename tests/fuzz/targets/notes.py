@@ -8,7 +8,9 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.backup.mass_changes import WATCH
 from capsa.api.cluster.layout import parse_manifest
+from capsa.api.drill.record import DRILLS
 from capsa.core.drill import SEED_SIZE, Drill, DrillHistory, Miss, Outcome, pack_proven, unpack_proven
 from capsa.core.encoding import decode, encode
 from capsa.core.health.backups import check_drills
@@ -27,12 +29,12 @@ def vectors_of(name: str) -> dict:
 
 def _history(data: bytes) -> None:
     """Whatever it says, it can be shown, and what the next try makes of it can be read again."""
-    history = DrillHistory.parse(data)
+    history = DRILLS.parse(data) or DrillHistory()
     check_drills(history)
     history.is_due(NOW)
     for outcome in Outcome:
         after = history.trying(NOW, bytes(SEED_SIZE)).after(Drill(outcome, missed=(Miss("a", outcome),)), {"a": 0}, NOW)
-        assert DrillHistory.parse(msgspec.json.encode(after)) == after
+        assert DRILLS.parse(msgspec.json.encode(after)) == after
 
 
 def _histories() -> list[bytes]:
@@ -59,10 +61,10 @@ def _progresses() -> list[bytes]:
 
 def _watch(data: bytes) -> None:
     """Whatever it says, it can be shown, and what the next look makes of it can be read again."""
-    watch = ChangeWatch.parse(data) or ChangeWatch()
+    watch = WATCH.parse(data) or ChangeWatch()
     watch.findings()
     after = ChangeTally(watch).result(5, NOW)
-    assert ChangeWatch.parse(msgspec.json.encode(after)) == after
+    assert WATCH.parse(msgspec.json.encode(after)) == after
 
 
 def _days(data: bytes) -> None:

@@ -10,99 +10,88 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-import msgspec
-from blake3 import blake3
-
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import read_note
-from capsa.api.snapshots.create import unpin
-from capsa.api.snapshots.file_warnings import acknowledge_file_warnings
 from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import FindOldHeads
-from capsa.core.files.names import lies_in, nothing_under
-from capsa.core.files.restore_paths import Selection
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange
 from capsa.core.messages import OldHeads
-from capsa.errors import CapsaError, UnknownKindError, from_os_error
-from capsa.platform.locks import folder_locked
+from capsa.errors import CapsaError, UnknownKindError
 from capsa.runtime import Lane
-from capsa.stores.ownership import write_file
+from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
 
-_NOTE: Final = "changes.json"
+_PRECAUTION: Final = "Meanwhile, no space is freed on targets."
+WATCH: Final = RecordKind("mass changes", "changes.json", as_json(ChangeWatch, "since", "hit"), _PRECAUTION)
+FOLDER_CHANGES: Final = RecordKind(
+    "a mass change in a folder", "snapshots/changed-*", as_msgpack(FolderChange), _PRECAUTION
+)
 _FRESH_SECONDS: Final = 60
-_NOTE_SIZE_MAX: Final = 2 * 1024 * 1024
-_FOLDER_NOTES: Final = "changed-"
 _COMPARED: Final = "compared"
 
 
-def read_watch(root: Path) -> ChangeWatch | None:
-    """Return what was found last; that takes no keys."""
-    return ChangeWatch.parse(read_note(root, _NOTE, _NOTE_SIZE_MAX))
+def may_have_mass_change(root: Path) -> bool:
+    """Whether a mass change of all files is recorded and not acknowledged, or the records cannot rule one out."""
+    stored = WATCH.read(root)
+    if not stored.records or stored.unreadable or FOLDER_CHANGES.read(root).unreadable:
+        return True
+    return any(watch.hit for watch in stored.records.values())
 
 
 def check_changes(root: Path) -> list[Finding]:
     """Return the findings on mass changes that were not acknowledged; that takes no keys."""
-    if (watch := read_watch(root)) and watch.hit:
+    if (watch := WATCH.get(root)) and watch.hit:
         return watch.findings()
-    return [change.finding() for change in HomeNotes(root).read_all(_FOLDER_NOTES, FolderChange)]
+    return [change.finding() for change in FOLDER_CHANGES.read(root).records.values()]
 
 
 def note_folder_change(root: Path, change: FolderChange) -> None:
     """Remember a mass change that a backup has noticed, if it hit most files and none is noted for the folder yet."""
-    notes, name = HomeNotes(root), _name_of(change.key)
-    if change.is_most and not any(notes.read_all(name, FolderChange)):
+    if change.is_most:
         with suppress(CapsaError):  # a full disk must not keep the snapshot from being pinned
-            notes.write_durably(name, msgspec.msgpack.encode(change))
+            FOLDER_CHANGES.update(root, lambda earlier: earlier or change, name_for(change.key))
 
 
 def was_compared(root: Path, heads: bytes) -> bool:
-    """Whether `look_for_changes` has seen the catalog whose `Marks.heads` are these."""
-    return HomeNotes(root).read(_COMPARED) == heads
+    """Whether `look_for_changes` has seen the catalog whose `Marks.heads` are these, and its result is stored."""
+    return HomeNotes(root).read(_COMPARED) == heads and WATCH.get(root) is not None
 
 
-async def look_for_changes(connection: HomeConnection, contents: CurrentContents, heads: bytes = b"") -> None:
+async def look_for_changes(
+    connection: HomeConnection, contents: CurrentContents, heads: bytes = b""
+) -> ChangeWatch | None:
     """Compare the files with those of a day or two ago, and remember the result if the disk takes it.
 
-    `heads` are noted for `was_compared`, so they must not be newer than the `contents`.
+    Returns the result; None if the catalog is incomplete. `heads` are noted for `was_compared`, so they must not be
+    newer than the `contents`.
     """
-    if not contents.gaps and not contents.awaited:
-        stored = read_watch(connection.home.root)
-        watch = await _compare(connection, contents, stored or await _first_watch(connection, contents))
-        with suppress(OSError):
-            await connection.workers.run(Lane.DISK, _replace, connection.home.root, stored, watch)
-            if heads:
-                HomeNotes(connection.home.root).write(_COMPARED, heads)
+    if contents.gaps or contents.awaited:
+        return None
+    root = connection.home.root
+    stored = WATCH.get(root)
+    watch = await _compare(connection, contents, stored or await _first_watch(connection, contents))
+
+    def replace_stored(latest: ChangeWatch | None) -> ChangeWatch | None:
+        return watch if latest == stored else latest  # the owner may have acknowledged while the catalog was read
+
+    with suppress(CapsaError):
+        await connection.workers.run(Lane.DISK, WATCH.update, root, replace_stored)
+        if heads:
+            HomeNotes(root).write(_COMPARED, heads)
+    return watch
 
 
-async def confirm_changes(connection: HomeConnection, folder: str = "", *, pins: bool = True) -> int:
-    """Take all removals and changes so far as meant, in a folder or in everything; and end this computer's `pins`.
+async def accept_changes(connection: HomeConnection, key: str) -> int:
+    """Stop counting the removals and changes so far, in a stored folder or in everything. Pinned snapshots stay.
 
-    Returns how many other files still count as removed or changed en masse; `NotFoundError` for an unknown folder.
+    Returns how many files in other folders still count as a mass change.
     """
     contents, root = await connection.contents(), connection.home.root
-    key = await contents.spelling(Selection.spellings(folder or "."))
-    if key and await anext(contents.scan_folder(key), None) is None:
-        raise nothing_under(key)
-    if pins:
-        await unpin(connection, key)
-        acknowledge_file_warnings(root, key)
-        for change in HomeNotes(root).read_all(_FOLDER_NOTES, FolderChange):
-            if not key or lies_in(change.key, key):
-                HomeNotes(root).remove(_name_of(change.key))
-    watch = read_watch(root) or await _first_watch(connection, contents)
+    watch = WATCH.get(root) or await _first_watch(connection, contents)
     watch = await _compare(connection, contents, watch.accepting(key, contents.lamport))
-    try:
-        await connection.workers.run(Lane.DISK, _replace, root, None, watch, force=True)
-    except OSError as error:
-        raise from_os_error(error, f"{root / _NOTE} cannot be written") from None
+    await connection.workers.run(Lane.DISK, WATCH.put, root, watch)
     return watch.hit
-
-
-def _name_of(key: str) -> str:
-    return _FOLDER_NOTES + blake3(key.encode()).hexdigest(16)
 
 
 async def _compare(connection: HomeConnection, contents: CurrentContents, watch: ChangeWatch) -> ChangeWatch:
@@ -123,8 +112,8 @@ async def _first_watch(connection: HomeConnection, contents: CurrentContents) ->
     return ChangeWatch(since, since)
 
 
-def _replace(root: Path, before: ChangeWatch | None, after: ChangeWatch, *, force: bool = False) -> None:
-    """Write the note, unless it is no longer as `before`: the owner may have spoken while the catalog was read."""
-    with folder_locked(root):
-        if force or read_watch(root) == before != after:
-            write_file(root / _NOTE, msgspec.json.encode(after))
+async def confirm_changes(connection: HomeConnection, folder: str) -> None:
+    """Acknowledge for the one HTTP route that does not call `acknowledge` yet."""
+    from capsa.api.health.acknowledgement import acknowledge
+
+    await acknowledge(connection, folder)

@@ -25,6 +25,7 @@ from capsa.api.snapshots.borrowed import is_borrowing
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot, is_on_enough_targets
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.targets.listing import ask_coverage, ask_targets, warn_of_overdue_targets
 from capsa.api.targets.tasks import note_shared_disks
 from capsa.client.scan.jobs import ignore_progress
@@ -95,7 +96,8 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
     done.unmatched, done.warnings = tuple(sources.exclusions.idle), (*done.warnings, *sources.exclusions.warnings)
     done.warnings += tuple(warn_of_hidden_pipelines(rule))
     if sources.unfinished:
-        done.warnings += (f"A restore of {rule.key} is not finished, so its missing files stay in the backup.",)
+        state = "may not be" if read_all_unfinished(connection.home.root) is None else "is not"
+        done.warnings += (f"A restore of {rule.key} {state} finished, so its missing files stay in the backup.",)
     if not order.dry_run:
         root, findings = connection.home.root, sources.findings
         has_history = any(one.key == rule.key for one in settings_or_defaults(root).scheduled)  # which has its failures

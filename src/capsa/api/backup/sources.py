@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import stat
 from functools import partial
 from pathlib import Path
@@ -12,10 +13,10 @@ from capsa.api.backup.hooks import open_output
 from capsa.api.backup.settled import check_folder
 from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.places import local
+from capsa.api.home.places import local, without_links
 from capsa.api.snapshots.file_warnings import read_acknowledged_placeholders
 from capsa.api.snapshots.listing import find_recorded_snapshots
-from capsa.api.snapshots.restores import read_unfinished
+from capsa.api.snapshots.restores import UnfinishedRestore, read_all_unfinished, read_unfinished
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import status_of
 from capsa.client.gets.order import selected
@@ -24,6 +25,7 @@ from capsa.client.scan.exclude_files import ExcludedFileError, ExcludeFiles
 from capsa.client.scan.exclusions import matches_source
 from capsa.client.scan.mounts import CACHE_TAG
 from capsa.client.scan.walk import shown
+from capsa.client.snapshots.series import newest_first
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
 from capsa.core.schedule import FolderRule
@@ -66,7 +68,9 @@ def check_not_excluded(rule: FolderRule) -> None:
 
 async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule, sources: PutSources) -> PutSources:
     """Return the sources with the keys that unfinished restores are to write into their folder."""
-    if not (restores := [one for one in read_unfinished(connection.home.root) if one.affects(rule.key, rule.folder)]):
+    if (restores := read_all_unfinished(connection.home.root)) is None:
+        restores = [*read_unfinished(connection.home.root), await _assume_restore(connection, rule)]
+    if not (restores := [one for one in restores if one.affects(rule.key, rule.folder)]):
         return sources
     keys, snapshots = HashSet(), {one.id: one for one in await find_recorded_snapshots(connection)}
     for restore in restores:
@@ -76,3 +80,10 @@ async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule,
             async for version in selected(contents, Selection(restore.key)):
                 keys.add(version.key)
     return replace(sources, unfinished=keys)
+
+
+async def _assume_restore(connection: HomeConnection, rule: FolderRule) -> UnfinishedRestore:
+    """Return the restore that stands in for an unreadable record: that of this folder's last backup, in place."""
+    backups = newest_first(one for one in await find_recorded_snapshots(connection) if one.prefix == rule.key)
+    target = os.fsencode(without_links(Path(rule.folder)))
+    return UnfinishedRestore(rule.key, target, backups[0].id if backups else "", in_place=True)

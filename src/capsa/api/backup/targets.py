@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
-from capsa.api.backup.mass_changes import look_for_changes, read_watch
+from capsa.api.backup.mass_changes import look_for_changes, may_have_mass_change
 from capsa.api.copies.reconciliation import renew_claims, renew_for_targets
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.count import count_needed
@@ -158,9 +158,8 @@ async def is_calm(connection: HomeConnection) -> bool:
         contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)
         if any(head.device == chain.device and one is Branch.BEYOND for head, one in contents.branches.items()):
             return False
-        await look_for_changes(connection, contents)
+        watch = await look_for_changes(connection, contents)  # a full disk may keep this from being stored
         is_pinned = any(Snapshot.of(one).pinned for one in await find_recorded_snapshots(connection))
     except CapsaError:
         return False
-    watch = read_watch(connection.home.root)
-    return not (contents.gaps or contents.awaited or is_pinned or watch is None or watch.findings())
+    return not (is_pinned or watch is None or watch.hit or may_have_mass_change(connection.home.root))

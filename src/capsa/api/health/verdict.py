@@ -13,11 +13,11 @@ from typing import Final
 from msgspec import Struct, structs
 
 from capsa.advice import advise
-from capsa.api.backup.mass_changes import check_changes, look_for_changes, was_compared
+from capsa.api.backup.mass_changes import look_for_changes, was_compared
 from capsa.api.backup.overlaps import check_overlaps
 from capsa.api.drill.record import read_drills
-from capsa.api.health.alerts import check_alerts
 from capsa.api.health.backups import check_backups, check_other_backups, targets_left_behind
+from capsa.api.health.warnings import check_warnings
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
@@ -25,9 +25,6 @@ from capsa.api.keystore.kit import were_words_shown
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
-from capsa.api.snapshots.file_warnings import check_file_warnings
-from capsa.api.snapshots.late import check_late_backups
-from capsa.api.snapshots.restores import check_restores
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, overdue_days
 from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.current import CatalogLostError, ask_heads, find_missing_roots
@@ -38,7 +35,6 @@ from capsa.core.control.claims import BinShare, BinShares, DescribeBin
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply
 from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.copies.reconciliation import WEEK_SECONDS
-from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check
@@ -158,11 +154,8 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     check = partial(check_backups, home, keys, now, serving=status.serving, pause=reason)
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
-    findings += check_late_backups(home.root) + check_restores(home.root) + check_file_warnings(home.root)
+    findings += check_warnings(home.root)
     findings += await check_overlaps(connection, patience)
-    findings += check_alerts(home.root)
-    findings += check_drills(drills := read_drills(home.root))
-    findings += check_changes(home.root)
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
     binned = await _find_binned(connection) if status.refusing else None
@@ -188,7 +181,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     can_recover = await _can_recover(connection)
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
     described = tuple(await describe_targets(connection, targets, summary)) if targets else ()
-    return Assessment(verdict, facts, keys, moment_if(drills.passed), described)
+    return Assessment(verdict, facts, keys, moment_if(read_drills(home.root).passed), described)
 
 
 async def _can_recover(connection: HomeConnection) -> bool | None:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from capsa.advice import at_terminal
 from capsa.api.backup.history_import import import_folder
-from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.backup.mass_changes import accept_changes
 from capsa.api.backup.order import BackupOrder, BackupSummary
 from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash, taken
@@ -185,7 +185,7 @@ async def backup(
     if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if order.meant and not dry_run:
-        await confirm_changes(connection, key, pins=False)  # an earlier change may not have been meant
+        await accept_changes(connection, key)  # pins stay: an earlier change may not have been meant
     done.schedule = describe_schedule(FolderRecord.of(rule)) if is_scheduled else ""
     is_as_scheduled = is_scheduled or is_moved or (kept and kept.folder == rule.folder)
     if is_as_scheduled and not dry_run:  # the node need not do the same again

@@ -7,9 +7,9 @@ from contextlib import asynccontextmanager
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.borrowed import require_separate_copy
-from capsa.api.snapshots.late import acknowledge_late_backups
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_candidates, find_snapshots
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import nothing_under
@@ -47,15 +47,17 @@ async def make_snapshot(
         return await check_snapshot(connection, Snapshot.of(made))
 
 
-async def unpin(connection: HomeConnection, key: str) -> None:
-    """Let the rules forget the pinned snapshots of a folder and of those in it; without a key, all.
+async def find_own_pins(connection: HomeConnection, key: str) -> list[StoredSnapshot]:
+    """Return the snapshots that this computer has pinned of a folder and of those in it; without a key, all."""
+    pinned = [
+        one for one in await find_snapshots(connection) if (one.name, one.device) == (PINNED, connection.home.node)
+    ]
+    return [one for one in pinned if not key or f"{one.prefix}/".startswith(f"{key}/")]
 
-    A late backup is acknowledged only by the name of its own folder: its files may be nowhere else.
-    """
-    snapshots = await find_snapshots(connection)
-    meant = [one for one in snapshots if not key or f"{one.prefix}/".startswith(f"{key}/")]
-    await acknowledge_late_backups(connection, key, snapshots)
-    if pinned := [one for one in meant if (one.name, one.device) == (PINNED, connection.home.node)]:
+
+async def unpin(connection: HomeConnection, key: str) -> None:
+    """Let the keep rules forget the snapshots that `find_own_pins` returns."""
+    if pinned := await find_own_pins(connection, key):
         async with snapshot_service(connection) as service:
             await service.rename(pinned, "")
 

@@ -16,7 +16,7 @@ from capsa.api.snapshots.given_up import note_given_up
 from capsa.api.snapshots.late import find_all_late_backups, find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
 from capsa.api.snapshots.notes import HomeNotes
-from capsa.api.snapshots.restores import read_unfinished
+from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.targets.listing import ask_targets
 from capsa.client.copies.replication import glance_at_summary, wait_for_census
 from capsa.client.link import HomeLink
@@ -124,7 +124,10 @@ async def _judge(
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = judge()
     if not all(one.reasons for one in judged):
         judged = judge(copies=await _estimate_copies(connection, judged))
-    spared = {one.snapshot: "being restored" for one in read_unfinished(connection.home.root)}
+    if (restores := read_all_unfinished(connection.home.root)) is None:
+        spared = {one.id: "a restore may need it" for one in chosen}
+    else:
+        spared = {one.snapshot: "being restored" for one in restores}
     spared = dict.fromkeys(await _find_unreplaced(connection, judged, computer), UNREPLACED) | spared
     spared |= dict.fromkeys(late, _LATE)
     ruled = {one.snapshot.entry.key: one.reasons for one in judged}

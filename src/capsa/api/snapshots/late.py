@@ -8,12 +8,11 @@ and of its late backups, because a restore makes no snapshot, and because the st
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
@@ -21,7 +20,6 @@ from msgspec.structs import replace
 from capsa.advice import at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import find_recorded_snapshots
-from capsa.api.snapshots.notes import HomeNotes
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import NodeId
@@ -40,8 +38,8 @@ from capsa.core.snapshots.runs import RunMark
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import CapsaError
+from capsa.stores.health_records import RecordKind, as_msgpack
 
-_NOTE: Final = "inherited backups"
 _NAMED_MAX: Final = 10
 
 
@@ -58,6 +56,14 @@ class _Folder(Struct, frozen=True, array_like=True):
     """The ids of the other late backups, the newest first."""
     is_in_use: bool = True
     """Whether this computer has restored the folder or backed it up. If not, the note only names late backups."""
+
+
+LINEAGE: Final = RecordKind(
+    "the backups that it has restored",
+    "snapshots/inherited backups",
+    as_msgpack(dict[bytes, _Folder]),
+    "In doubt, the backups of replaced computers count as not restored, and are kept.",
+)
 
 
 class _Series(Struct, frozen=True):
@@ -81,15 +87,17 @@ class _Series(Struct, frozen=True):
         return nothing | last_runs(self.backups, note.lamport) | merge(*recorded)
 
 
-async def find_late_backups(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
+async def find_late_backups(
+    connection: HomeConnection, snapshots: Sequence[StoredSnapshot], *, must_note: bool = False
+) -> list[StoredSnapshot]:
     """Return this computer's late backups among all `snapshots`, and note them for `check_late_backups`.
 
-    Those of one folder come the newest first.
+    Those of one folder come the newest first. With `must_note`, raises `CapsaError` if the disk refuses the note.
     """
     root, here, roster = connection.home.root, connection.home.node, await connection.roster()
     if not roster.predecessors(here):
         return []
-    before, late = _read(root), list[StoredSnapshot]()
+    stored, before, late = LINEAGE.get(root) or {}, _read(root, snapshots), list[StoredSnapshot]()
     folders = {name: replace(note, late="", further_late=()) for name, note in before.items() if note.is_in_use}
     for (computer, prefix), series in _group(snapshots, roster).items():
         if computer == here:
@@ -99,9 +107,12 @@ async def find_late_backups(connection: HomeConnection, snapshots: Sequence[Stor
                 folders[name] = _note_of({**series.noted(before.get(name)), **vector}, found)
             elif found:
                 folders[name] = replace(_note_of(vector, found), is_in_use=False)
-    if folders != before:
-        with suppress(CapsaError):  # a full disk must not keep the rules from freeing space
-            _write(root, folders)
+    try:
+        if folders != stored:  # what another command has noted meanwhile, such as an acknowledgement, must stay
+            LINEAGE.update(root, lambda latest: folders | latest if latest and latest != stored else folders)
+    except CapsaError:
+        if must_note:  # otherwise a full disk must not keep the rules from freeing space
+            raise
     return late
 
 
@@ -131,7 +142,7 @@ async def find_continued(
     """Return the version vector that a run over a folder records in its snapshot."""
     roster = await connection.roster()
     series = _own_series(connection, key, snapshots, roster)
-    return marks_of(series.vector(roster, _read(connection.home.root).get(_name_of(key))))
+    return marks_of(series.vector(roster, _read(connection.home.root, snapshots).get(_name_of(key))))
 
 
 async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
@@ -145,22 +156,22 @@ async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapsh
         return
     snapshots, roster = await find_recorded_snapshots(connection), await connection.roster()
     known = [one for one in snapshots if one.prefix == key and one.run and not one.imported]
-    folders, series = _read(root), _Series(here, known)
+    folders, series = _read(root, snapshots), _Series(here, known)
     note = folders.get(name := _name_of(key))
     if any(one.maker == here for one in known) or (note and note.is_in_use and not is_restored):
         return
     vector = merge(series.noted(note), continued_by(snapshot, known, roster.predecessors))
-    _write(root, folders | {name: _note_of(vector)})
+    _write(root, name, _note_of(vector))
     await find_late_backups(connection, snapshots)
 
 
 async def acknowledge_late_backups(connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot]) -> None:
     """Let a folder count as continuing its late backups. Raises `CapsaError` if the disk does not take that."""
     root, roster = connection.home.root, await connection.roster()
-    folders, series = _read(root), _own_series(connection, key, snapshots, roster)
+    folders, series = _read(root, snapshots), _own_series(connection, key, snapshots, roster)
     vector = series.vector(roster, folders.get(name := _name_of(key)))
     if late := find_late(series.backups, vector):
-        _write(root, folders | {name: _note_of(merge(vector, last_runs(late)))})
+        _write(root, name, _note_of(merge(vector, last_runs(late))))
 
 
 def check_late_backups(root: Path) -> list[Finding]:
@@ -176,7 +187,7 @@ def check_late_backups(root: Path) -> list[Finding]:
                 newest=newest,
             ),
         )
-        for folder in _read(root).values()
+        for folder in (LINEAGE.get(root) or {}).values()
         if (newest := folder.late[:ID_SHOWN])
     ]
 
@@ -213,11 +224,16 @@ def _name_of(prefix: str) -> bytes:
     return blake3(prefix.encode()).digest(16)
 
 
-def _read(root: Path) -> dict[bytes, _Folder]:
-    with suppress(msgspec.DecodeError):
-        return msgspec.msgpack.decode(HomeNotes(root).read(_NOTE), type=dict[bytes, _Folder])
-    return {}
+def _read(root: Path, snapshots: Sequence[StoredSnapshot]) -> dict[bytes, _Folder]:
+    """Return the notes of all folders.
+
+    Without a note, a folder continues its newest backup, which may be a late one. So in place of unreadable notes,
+    the folders of the `snapshots` continue only what this computer's own backups have recorded.
+    """
+    stored = LINEAGE.read(root)
+    assumed = {_name_of(one.prefix): _Folder() for one in snapshots if one.run} if stored.unreadable else {}
+    return assumed | stored.records.get("", {})
 
 
-def _write(root: Path, folders: Mapping[bytes, _Folder]) -> None:
-    HomeNotes(root).write_durably(_NOTE, msgspec.msgpack.encode(folders))
+def _write(root: Path, name: bytes, note: _Folder) -> None:
+    LINEAGE.update(root, lambda folders: (folders or {}) | {name: note})

@@ -12,19 +12,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-import msgspec
-from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import at_terminal
 from capsa.api.home.places import without_links
-from capsa.api.snapshots.notes import HomeNotes
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
-
-_PREFIX: Final = "restore-"
+from capsa.errors import CapsaError
+from capsa.stores.health_records import RecordKind, as_msgpack, name_for
 
 
 class UnfinishedRestore(Struct, frozen=True, array_like=True):
@@ -54,10 +51,28 @@ class UnfinishedRestore(Struct, frozen=True, array_like=True):
         return overlap(self.key, key) and overlap(str(self.path), str(without_links(Path(folder))).rstrip("/"))
 
 
+RESTORES: Final = RecordKind(
+    "an unfinished restore",
+    "snapshots/restore-*",
+    as_msgpack(UnfinishedRestore),
+    "Meanwhile, keep rules forget no snapshot, and missing files stay in backups.",
+)
+
+
 def read_unfinished(root: Path) -> list[UnfinishedRestore]:
-    """Return the unfinished restores. One into another place than the original ends when its files are deleted."""
-    found = HomeNotes(root).read_all(_PREFIX, UnfinishedRestore)
-    return [one for one in found if one.in_place or not os.path.ismount(one.mount_point) or _has_begun(one.path)]
+    """Return the unfinished restores whose records can be read."""
+    return list(filter(_is_unfinished, RESTORES.read(root).records.values()))
+
+
+def read_all_unfinished(root: Path) -> list[UnfinishedRestore] | None:
+    """Return the unfinished restores; None if a record is unreadable, so that any snapshot or file may be needed."""
+    stored = RESTORES.read(root)
+    return None if stored.unreadable else list(filter(_is_unfinished, stored.records.values()))
+
+
+def _is_unfinished(restore: UnfinishedRestore) -> bool:
+    """Whether a recorded restore counts. One into another place than the original ends when its files are deleted."""
+    return restore.in_place or not os.path.ismount(restore.mount_point) or _has_begun(restore.path)
 
 
 def read_created_folders(root: Path, restore: UnfinishedRestore) -> set[str]:
@@ -80,27 +95,24 @@ def note_begun(root: Path, restore: UnfinishedRestore) -> None:
     Raises `CapsaError` if the data directory cannot be written.
     """
     mount_point = next(filter(os.path.ismount, (restore.path, *restore.path.parents)), "/")
-    content = msgspec.msgpack.encode(replace(restore, mount_point=os.fsencode(mount_point)))
-    if (notes := HomeNotes(root)).read(_name_of(restore)) != content:
-        notes.write_durably(_name_of(restore), content)
+    RESTORES.put(root, replace(restore, mount_point=os.fsencode(mount_point)), _name_of(restore))
 
 
 def note_finished(root: Path, restore: UnfinishedRestore) -> None:
     """Forget a restore, and those whose work it has done."""
-    notes = HomeNotes(root)
-    notes.remove(_name_of(restore))
-    for one in () if restore.patterns else read_unfinished(root):
-        if lies_in(one.key, restore.key) and one.path.is_relative_to(restore.path):
-            notes.remove(_name_of(one))
+    with suppress(CapsaError):  # the files are restored, and the health status names a record that is left
+        RESTORES.put(root, None, _name_of(restore))
+        for one in () if restore.patterns else read_unfinished(root):
+            if lies_in(one.key, restore.key) and one.path.is_relative_to(restore.path):
+                RESTORES.put(root, None, _name_of(one))
 
 
 def dismiss_unfinished(root: Path, key: str) -> list[UnfinishedRestore]:
     """Forget the restores of a key and of all in it, and return them. What they have written stays."""
-    notes = HomeNotes(root)
-    dismissed = [one for one in notes.read_all(_PREFIX, UnfinishedRestore) if lies_in(one.key, key)]
-    for one in dismissed:
-        notes.remove(_name_of(one))
-    return dismissed
+    dismissed = {name: one for name, one in RESTORES.read(root).records.items() if lies_in(one.key, key)}
+    for name in dismissed:
+        RESTORES.put(root, None, name)
+    return list(dismissed.values())
 
 
 def check_restores(root: Path) -> list[Finding]:
@@ -120,4 +132,4 @@ def check_restores(root: Path) -> list[Finding]:
 
 
 def _name_of(restore: UnfinishedRestore) -> str:
-    return _PREFIX + blake3(ascii((restore.key, restore.target, restore.patterns)).encode()).hexdigest(16)
+    return name_for(ascii((restore.key, restore.target, restore.patterns)))

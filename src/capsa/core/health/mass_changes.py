@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
@@ -37,14 +36,6 @@ class ChangeWatch(Struct, frozen=True):
     hit: Count = 0
     files: Count = 0
     meant: Annotated[dict[str, Count], Meta(max_length=1000)] = {}
-
-    @classmethod
-    def parse(cls, data: bytes) -> ChangeWatch | None:
-        """Read what was written as JSON; None if it is missing or damaged."""
-        try:
-            return msgspec.json.decode(data, type=cls)
-        except (ValueError, RecursionError):
-            return None
 
     def accepting(self, folder: str, lamport: int) -> ChangeWatch:
         """Return this once the owner has said that all changes up to now in a folder, or in everything, were meant."""

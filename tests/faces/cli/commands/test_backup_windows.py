@@ -13,9 +13,9 @@ from random import Random
 import pytest
 
 from capsa.api.desktop.backups import list_local_backups
+from capsa.api.health.warnings import check_warnings
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
-from capsa.api.snapshots.file_warnings import check_file_warnings
 from capsa.client.files.disk_paths import status_of
 from capsa.core.text.advice import plain_advice
 from capsa.platform.status import name_behind_stub, stub_of
@@ -398,7 +398,7 @@ def test_the_web_ui_names_what_is_not_backed_up(ann, cloud):
         async with connect_home(ann.home) as connection:
             return (await list_local_backups(connection)).folders
 
-    [folder], [finding] = asyncio.run(look()), check_file_warnings(ann.home)
+    [folder], [finding] = asyncio.run(look()), check_warnings(ann.home)
     assert folder.problem.startswith("docs/a and 1 more could not be backed up")
     assert plain_advice(finding.remedy) == "Keep such files on this computer."
 

@@ -147,6 +147,22 @@ def test_the_note_of_release_0_4_still_tells_what_was_restored(ann):
     assert named(ann, late) == late
 
 
+@pytest.mark.parametrize("discarded_at_once", [False, True])
+def test_a_late_backup_outlasts_damage_to_the_note_of_what_was_restored(ann, discarded_at_once):
+    office, late = lose_with_late_backups(ann)
+    replace(ann, "Ann", "new")
+    ann("target", "add", office)
+    (ann.home / "snapshots" / "inherited backups").write_bytes(b"")
+    if discarded_at_once:
+        ann("acknowledge", "--unreadable-records")
+    work(ann, "new work", "--keep-last", 1)
+    ann("acknowledge", "--unreadable-records")
+    ann("forget", "--keep-last", 1)
+    assert late[0] in listed(ann) and named(ann, late) == late
+    ann("acknowledge", "docs")
+    assert not named(ann, listed(ann))
+
+
 def test_restore_names_a_newer_backup_of_a_computer_that_replaces_none(ann, days):
     office, late = lose_with_late_backups(ann, 4)
     days(1)

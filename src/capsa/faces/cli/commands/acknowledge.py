@@ -1,13 +1,17 @@
-"""`acknowledge`: confirm that a mass change was intended, or accept a lost catalog, which clears its alert."""
+"""`acknowledge`: end a warning, by confirming that a change was intended or by accepting a loss."""
 
 from __future__ import annotations
 
+import sys
 from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.backup.mass_changes import confirm_changes
-from capsa.api.catalog.conflicts import acknowledge_conflicts
-from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
+from capsa.advice import at_terminal
+from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.warnings import Acknowledged, Topic, find_unreadable_records
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.targets.listing import ask_targets
@@ -15,9 +19,10 @@ from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
-from capsa.errors import UsageError
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.output import Screen, is_terminal, one_line
 from capsa.faces.cli.start import at_home
 from capsa.shell import quote
 
@@ -37,7 +42,11 @@ EXPLANATION: Final = (
     "confirm that you have restored all that you need from its late backups.\n\n"
     "If the last catalog of a revoked computer cannot be found, 'capsa status' warns that files may be missing. "
     "--lost-catalogs ends that warning, and acknowledges nothing else. It deletes nothing: if a disk with the catalog "
-    "turns up later, you can still add it."
+    "turns up later, you can still add it.\n\n"
+    "If a file in which this computer records warnings cannot be read, 'capsa status' reports a risk, and capsa "
+    "deletes nothing that such a warning would protect. --unreadable-records discards those files, and acknowledges "
+    "nothing else.\n\n"
+    "At a terminal, the command lists the warnings that it would end, and asks first."
 )
 EXAMPLES: Final = (
     ("capsa acknowledge", "acknowledge all removals and changes so far"),
@@ -48,23 +57,55 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("prefix", nargs="?", default="", metavar="FOLDER", help="a stored folder (default: everything)")
-    parser.add_argument("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
+    instead = parser.add_mutually_exclusive_group().add_argument
+    instead("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
+    instead("--unreadable-records", action="store_true", help="discard the records of warnings that cannot be read")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Accept the lost catalogs, or the removals and changes so far."""
+    """Accept the lost catalogs, the unreadable records, or the removals and changes so far."""
     if options.lost_catalogs:
         await _accept_lost_catalogs(options, screen)
+    elif options.unreadable_records:
+        await _discard_records(options, screen)
     else:
         await _accept_changes(options, screen)
+
+
+async def _acknowledge(connection: HomeConnection, options: Namespace, screen: Screen, *topics: Topic) -> Acknowledged:
+    """Acknowledge the topics, after asking a person at a terminal. Scripts are not asked, and need no `--yes`."""
+
+    async def ask(warnings: Sequence[str]) -> None:
+        listed = "".join(f"  {one_line(warning)}\n" for warning in warnings)
+        question = f"You are about to acknowledge:\n{listed}Acknowledge that? [y/N] "
+        if not await ask_whether(question, connection.workers, instead="Give --yes."):
+            raise RefusedError("Nothing was acknowledged.")
+
+    asks = not (options.yes or screen.json) and is_terminal(sys.stdin) and somebody_is_there()
+    return await acknowledge(connection, options.prefix, topics=topics, confirm=ask if asks else None)
+
+
+async def _discard_records(options: Namespace, screen: Screen) -> None:
+    if options.prefix:
+        hint = at_terminal("Give --unreadable-records without FOLDER.")
+        raise UsageError("It is not known which folder an unreadable record is about.", hint)
+    async with at_home(options, keys=True, members=True) as connection:
+        files = (await _acknowledge(connection, options, screen, Topic.UNREADABLE_RECORDS)).unreadable_records
+    screen.document({"unreadable_records": files})
+    if files:
+        advice = at_terminal("Back up again, and then see which warnings still apply: `capsa status`")
+        screen.say(f"Discarded {count_of(len(files), 'unreadable record')}. {advice}")
+    else:
+        screen.say("There is no unreadable record to discard.")
 
 
 async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
     if options.prefix:
         raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without FOLDER.")
     async with at_home(options, keys=True, members=True) as connection:
-        computers = await acknowledge_lost_catalogs(connection)
+        computers = (await _acknowledge(connection, options, screen, Topic.LOST_CATALOGS)).lost_catalogs
         has_targets = bool(await ask_targets(connection))
     screen.document({"lost_catalogs": computers})
     if computers:
@@ -79,8 +120,8 @@ async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
 
 async def _accept_changes(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True, members=True) as connection:
-        left = await confirm_changes(connection, options.prefix)
-        conflicts = await acknowledge_conflicts(connection, options.prefix)
+        outcome = await _acknowledge(connection, options, screen, Topic.CHANGES, Topic.CONFLICTS)
+        left, conflicts = outcome.left, outcome.conflicts
         pinned = [one for one in await list_snapshots(connection) if one.pinned]
         lost = await find_lost_catalogs(connection)
         late = await find_late_backups(connection, await find_snapshots(connection))
@@ -97,5 +138,8 @@ async def _accept_changes(options: Namespace, screen: Screen) -> None:
         screen.note(one_line(f"{folder} has a late backup, which only this command acknowledges: {command}"))
     for warning in warn_of_lost_catalogs(lost):
         screen.note(one_line(warning))
+    for record in find_unreadable_records(connection.home.root):
+        finding = record.finding()
+        screen.note(one_line(f"{finding.message} {finding.remedy}"))
     if left:
         screen.note(f"Also removed or changed in other folders: {count_of(left, 'file')}. See 'capsa status'.")

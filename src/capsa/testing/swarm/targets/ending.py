@@ -11,12 +11,12 @@ from functools import partial
 from itertools import count
 from typing import Final
 
-from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog.listing import list_files
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.remove import remove
+from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.restore.run import dismiss_restore
@@ -118,10 +118,10 @@ class Ending:
         for folder in sorted({one.prefix for one in await list_snapshots(connection)}):
             with suppress(NotFoundError):
                 await dismiss_restore(connection, folder)
-            await confirm_changes(connection, folder)
+            await acknowledge(connection, folder)
         for paused in (one for one in (await list_backups(connection)).folders if one.state == "paused"):
             await dismiss_backup(connection, paused.key)
-        await confirm_changes(connection)
+        await acknowledge(connection)
 
     async def _remove_cause_elsewhere(self, home: str, alarm: str) -> bool:
         """Sync or revoke the other computers that have caused a justified alarm; return whether there were any."""

@@ -9,12 +9,12 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.order import BackupSummary
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
+from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
@@ -226,7 +226,7 @@ class Ending:
         for snapshot in listed if isinstance(listed, list) else ():
             if snapshot.id.startswith(named[1]) and snapshot.device in lost:
                 await self._restores.check(home, snapshot, Invariant.SNAPSHOTS_RESTORE)
-                await cast.command(Command(home), partial(confirm_changes, folder=snapshot.prefix))
+                await cast.command(Command(home), partial(acknowledge, folder=snapshot.prefix))
 
     # --- what the plan destroyed
 
