@@ -11,8 +11,10 @@ from msgspec.structs import replace
 
 from capsa.core.backups import (
     AlertUrls,
+    Candidate,
     FolderRecord,
     SettingsRecord,
+    choose_for_restore,
     describe_problem,
     describe_schedule,
     is_delicate,
@@ -127,6 +129,22 @@ def test_what_another_computer_makes_of_a_record(fields, days, words):
 )
 def test_places_that_a_record_alone_may_not_choose(path, home, delicate):
     assert is_delicate(path, home, "/srv/capsa") is delicate
+
+
+@pytest.mark.parametrize(
+    ("folders", "has_replaced", "chosen"),
+    [
+        ([("a", "off", 1), ("b", "off", 2)], False, [1, 0]),
+        ([("a", "off", 1), ("a", "off", 2)], False, [1]),
+        ([("a", "online", 2), ("a", "off", 1), ("b", "online", 1)], False, [1]),
+        ([("a", "online", 1)], False, [0]),
+        ([("a", "off", 1)], True, []),
+        ([("a", "off", 3), ("a", "paused", 1), ("a", "paused", 2)], True, [1]),
+    ],
+)
+def test_which_folders_are_restored_if_none_is_named(folders, has_replaced, chosen):
+    candidates = [Candidate(key, state == "paused", state == "online", time) for key, state, time in folders]
+    assert choose_for_restore(candidates, has_replaced=has_replaced) == chosen
 
 
 def test_restics_exclusions_are_written_as_ever():

@@ -13,9 +13,14 @@ PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
 
 
 def answers(name: str) -> dict[str, str]:
-    """What somebody types when asked for a passphrase."""
+    """What somebody types when asked for a passphrase, or to confirm the locations of their folders."""
     secret = f"{name} keeps every scroll"
-    return {"New passphrase: ": secret, "New passphrase again: ": secret, "Passphrase of [^\n]*: ": secret}
+    return {
+        "New passphrase: ": secret,
+        "New passphrase again: ": secret,
+        "Passphrase of [^\n]*: ": secret,
+        r"locations?\?[^\n]*\[Y/n\] ": "",
+    }
 
 
 def same_tree(one: Path, other: Path) -> bool:

@@ -93,10 +93,13 @@ def test_a_disk_and_the_words_are_enough(walker, street, tmp_path):
     type_lines(walker, "ann", "capsa init --name Ann --copies 1 --no-passphrase", "capsa up")
     type_lines(walker, "ann", f"capsa backup ~/Documents --daily 03:00 --to {disk}")
     walker.lose("ann")
-    laptop = buy(walker, street, "new laptop", replaces="1")
-    walker.walk(with_values(walk("recover from a disk"), {"/media/usb": str(disk)}))
+    laptop = buy(walker, street, "new laptop", replaces="")
+    recover, restore, take_over = with_values(walk("recover from a disk"), {"/media/usb": str(disk)})
+    walker.walk([recover, restore])
+    assert same_tree(walker.machines["ann"].folder / "Documents", laptop / "Documents")
     start_unlocked(walker)
-    walker.walk([RESUME])
+    walker.walk([take_over])
+    assert "on this computer" in type_lines(walker, "new laptop", "capsa resume")
     assert same_tree(walker.machines["ann"].folder / "Documents", laptop / "Documents")
 
 

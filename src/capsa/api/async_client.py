@@ -617,12 +617,17 @@ class AsyncClient(OpenHome):
         key: str,
         folder: str | os.PathLike[str] | None = None,
         *,
+        device: str = "",
         progress: Callable[[Restoration], None] = lambda restoration: None,
         wait: bool = False,
         on_wait: OnWait = ignore_waiting,
     ) -> Restoration:
-        """Restore the last whole backup of a paused folder, by default to its old place; nothing is overwritten."""
-        return await restore_backup(await self._unlocked(), key, folder, progress, wait=wait, on_wait=on_wait)
+        """Restore the last whole backup of a paused folder, by default to its old place; nothing is overwritten.
+
+        With the `device` of a `Backup`, that computer's folder is restored, even if this computer has not replaced it.
+        """
+        connection = await self._unlocked()
+        return await restore_backup(connection, key, folder, progress, device=device, wait=wait, on_wait=on_wait)
 
     @may_be_incomplete
     async def resume_backup(

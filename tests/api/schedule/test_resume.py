@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -140,10 +138,11 @@ async def test_a_backup_after_a_mass_change_is_offered_with_the_commands_for_the
         with pytest.raises(RefusedError, match="is missing") as refused:
             await client.resume_backup("documents")
         assert paused.warning in refused.value.hint
-        assert paused.warning in (await client.restore_backup("documents", new.user / "newest")).notes
-    commands = re.search(r"run: capsa (restore .*) \(check the files, then run: capsa (resume .*)\)", paused.sentence)
-    for command in commands.groups():
-        words = [sys.executable, "-m", "capsa", "--home", str(new.root), *shlex.split(command)]
+        note = (await client.restore_backup("documents", new.user / "newest")).advice[0]
+        assert "ransomware" in note.web and [one.words[-2:] for one in note.remedies] == [("-o", "DIR")]
+    for remedy in refused.value.advice.remedies[:2]:
+        assert remedy.command in paused.sentence
+        words = [sys.executable, "-m", "capsa", "--home", str(new.root), *remedy.words]
         await asyncio.to_thread(subprocess.run, words, check=True, stdin=subprocess.DEVNULL)
     assert tree(new.documents) == intact
     assert [rule.key for rule in read_settings(new.root).keep] == ["documents"]
@@ -693,8 +692,9 @@ async def test_a_record_alone_does_not_choose_a_delicate_place(house, path):
     (new.user / "link").symlink_to(new.user / ".config")
     async with new.client() as client:
         for take in (client.restore_backup, client.resume_backup):
-            with pytest.raises(RefusedError, match="--folder PATH"):
+            with pytest.raises(RefusedError, match=r"automatically|not be mounted") as refused:
                 await take("documents")
+            assert refused.value.hint.endswith("--folder PATH")
         with pytest.raises(UsageError):
             await client.restore_backup("documents", "")
         await client.restore_backup("documents", new.user / ".chosen")
@@ -754,7 +754,8 @@ async def test_a_running_node_follows_its_settings_and_stores_them(house, monkey
         laptop.set("")
         await until(is_taken_out)
     shutil.rmtree(laptop.root)
-    assert not (await house.next("new", "laptop")).recovered.backups.folders
+    [offered] = (await house.next("new", "laptop")).recovered.backups.folders
+    assert (offered.key, offered.schedule) == ("Documents", "")
 
 
 async def test_a_file_that_the_last_backup_left_out_is_not_said_to_be_newer(house):

@@ -446,7 +446,7 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     has(third, "owner node files answered")
     has(walk("again", "resume")[0], "folders on_problem")
     walk("again", "resume", "nothing", "--restore", "--anyway", "--wait", "--folder", str(walk.folder / "back"), code=3)
-    walk("again", "resume", "nothing", "--dismiss", code=3)
+    walk("again", "resume", "nothing", "--dismiss", "--yes", code=3)
     [revoked] = walk("ann", "revoke", "spare", "--stolen", "--yes", *opened)
     has(revoked, "revoked name owner changed members devices told secret")
     assert (revoked["revoked"], revoked["name"]) == (third["node"], "spare")
@@ -454,7 +454,7 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     assert revoked["secret"] and (again["changed"], again["secret"]) == (False, None)
     assert not walk("ann", "revoke", third["node"], "--now", "--yes", *opened)[0]["changed"]
     has(walk("ann", "revoke", third["node"], "--if-safe", "--yes", *opened)[0], "loss fetched hindrance")
-    [replaced] = walk("again", "recover", "--replaces", "spare")
+    [replaced] = walk("again", "recover", "--replaces", "spare", "--yes", "--verbose")
     assert replaced["replaced"] == third["node"]
     walk("ben", "revoke", "Ann", "--with-invitees", "--yes", code=7)
     assert len(walk("again", "ls")) == len(walk("ann", "ls"))
@@ -478,7 +478,7 @@ def walk_the_targets(walk, opened):
     usb.mkdir()
     key = walk.write("key", "".join(f"{name.lower()} = {value}\n" for name, value in KEY.items()))
     phrase = walk.write("words", walk("dora", "init", *opened)[0]["phrase"])
-    walk("dora", "target", "add", str(usb), "--name", "USB", "--bin-days", "7", *opened)
+    walk("dora", "target", "add", str(usb), "--name", "USB", "--bin-days", "7", "--yes", *opened)
     walk("dora", "target", "add", str(usb), "--no-passphrase", code=9)
     with s3_service() as service:
         bucket = ("s3://pool/dora", "--endpoint", service.url, "--region", "here", "--credentials", key)

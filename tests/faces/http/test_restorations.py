@@ -28,7 +28,7 @@ class Home:
             ]
         )
 
-    async def restore_backup(self, key, folder, progress, wait, on_wait):
+    async def restore_backup(self, key, folder, device, progress, wait, on_wait):
         self.restored.append(key)
         progress(Restoration(key, "/here", None, files=1))
         if wait:
@@ -105,6 +105,17 @@ async def test_a_folder_that_is_not_back_exactly_is_resumed_and_not_reported_as_
     await home.resumed.wait()
     job = restorations.jobs["photos"]
     assert (job.state, job.notes) == ("failed", ("Restored.", "Resumed.")) and "out of date" in job.problem
+    running.cancel()
+
+
+async def test_a_folder_of_a_computer_that_is_not_replaced_is_restored_and_not_resumed() -> None:
+    restorations = Restorations(home := Home())
+    running = asyncio.create_task(restorations.run())
+    home.go_on.set()
+    await restorations.begin("music", device="id")
+    await restorations.begin("photos")
+    await home.resumed.wait()
+    assert (restorations.jobs["music"].state, restorations.jobs["music"].notes) == ("done", ("Restored.",))
     running.cancel()
 
 

@@ -140,7 +140,7 @@ def kept_folders(root: Path, now: float) -> list[KeptFolder]:
         KeptFolder(
             rule.folder,
             rule.key,
-            moment_if(history.kept),
+            moment_if(history.last_backup),
             moment_if(next_time(rule, history.kept) if history.kept else 0),
             history.failed,
             history.problem,

@@ -45,7 +45,7 @@ LOST: Final = (
 AT_A_TERMINAL: Final = (
     ("capsa recover --from DISK", "with a backup disk; without one, use the next line"),
     ("capsa recover --kit FILE", "FILE has the words and the card; then delete it"),
-    ("capsa resume", "lists your backed-up folders, to restore them"),
+    ("capsa resume --restore", "restores your backed-up folders"),
     ("capsa get -r . -o WHERE", "fetches all your files"),
     ("capsa up", "keeps the new node running"),
 )

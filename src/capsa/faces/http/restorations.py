@@ -138,7 +138,7 @@ class Restorations:
     async def _bring_back(self, key: str, device: str, wait: bool, on_wait: OnWait) -> None:
         place = self.places.get(key)
         restored = await self._client.restore_backup(
-            key, place, progress=lambda now: self._note(key, progress=now), wait=wait, on_wait=on_wait
+            key, place, device=device, progress=lambda now: self._note(key, progress=now), wait=wait, on_wait=on_wait
         )
         notes = web_notes(restored.advice)
         self._note(key, progress=restored, notes=notes)
