@@ -113,6 +113,29 @@ def test_a_target_does_not_lower_the_copies_that_members_should_have(tell):
     tell(story, friends=["ben"])
 
 
+def test_a_disk_is_a_second_copy_of_the_files_that_it_has(tell):
+    async def story(ann):
+        await ann.add(ann.usb)
+        await ann.put("photo", wait=True)
+        await ann.update()
+        await ann.put("later", wait=True)
+        for name in ("ann", "ben"):
+            loss = await ann.at("ann", foresee, {ann.circle.members[name].device.node})
+            assert (loss.files, loss.one_copy, loss.fewer, loss.targets) == (2, 1, 2, ("usb",))
+
+    tell(story, friends=["ben"])
+
+
+def test_a_disk_that_stands_for_the_local_copy_does_not_count_twice(tell):
+    async def story(ann):
+        await ann.add(ann.usb)
+        await ann.put("photo", local_copy=False)
+        await ann.update()
+        assert (await ann.at("ann", foresee, set())).one_copy == 1
+
+    tell(story)
+
+
 async def lose_the_only_holder(ann):
     await ann.add(ann.usb)
     await ann.put("photo", local_copy=False, wait=True)

@@ -70,6 +70,8 @@ class File(Struct, frozen=True):
     movable: bool = False
     conflict: bool = False
     """Whether another computer wrote a different version at the same time, and the conflict is not resolved yet."""
+    safe_on_targets: bool = False
+    """Whether targets have the file in place of the other computers that `copies` would otherwise ask for."""
 
     def __repr__(self) -> str:
         return f"File(key={self.key!r}, kind={self.kind!r}, size={self.size})"
@@ -479,6 +481,8 @@ class Loss(Struct, frozen=True):
     offloaded_short: int = 0
     metadata: int = 0
     silent: tuple[str, ...] = ()
+    targets: tuple[str, ...] = ()
+    """The names of the targets whose copies were counted, for files that would be left on at most one computer."""
 
     @property
     def endangered(self) -> int:
@@ -595,6 +599,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_
         version_id(version) if with_id else "",
         version.packing is not None and version.packing.movable,
         copies is not None and copies.is_in_conflict,
+        copies is not None and copies.is_safe_on_targets,
     )
 
 

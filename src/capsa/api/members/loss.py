@@ -51,6 +51,7 @@ class LossCount:
         self._counts = Counter[str]()
         self.silent = set[str]()
         """The names of the nodes that did not answer, and may have what no other node has."""
+        self._targets = set[str]()
         self._names: dict[bool, dict[str, None]] = {False: {}, True: {}}
         """Some keys without a copy, by whether they can still be read."""
 
@@ -59,7 +60,8 @@ class LossCount:
         copies, counts = left.copies, self._counts
         if kind == "lost":
             counts["files"] += 1
-            counts["one_copy"] += copies.present == copies.durable == 1
+            counts["one_copy"] += copies.present == copies.durable == 1 and not left.further_copies
+            self._targets.update(left.targets)
             counts["fewer"] += copies.present > 0 and copies.under_replicated
             if copies.offloaded and copies.present and self._holders is not None:
                 counts["offloaded_short"] += copies.wanted > self._holders
@@ -74,7 +76,8 @@ class LossCount:
     def result(self) -> Loss:
         """Return the sums, without nodes."""
         names = tuple(self._names[False] | self._names[True])[:_NAMED_MAX]
-        return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=tuple(sorted(self.silent)), **self._counts)
+        silent, targets = tuple(sorted(self.silent)), tuple(sorted(self._targets))
+        return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=silent, targets=targets, **self._counts)
 
 
 async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss:
@@ -87,7 +90,7 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     needed, targets = await NeededData.open(link, contents), protecting(await ask_targets(connection))
     async for batch in abatched(_kept_versions(needed), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
-        for (_, kind), left in zip(batch, await _add_targets(connection, found, targets), strict=True):
+        for (_, kind), left in zip(batch, await _add_targets(connection, found, targets, nodes), strict=True):
             count.add(left, kind)
     others, whole = await find_last_copies(link, nodes)
     going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
@@ -99,10 +102,13 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
 
 
 async def _add_targets(
-    connection: HomeConnection, found: Sequence[Remains], targets: Sequence[TargetLine]
+    connection: HomeConnection, found: Sequence[Remains], targets: Sequence[TargetLine], going: Collection[NodeId]
 ) -> Sequence[Remains]:
-    """Count these independent targets as the copies of those versions that would be left on no node that answers."""
-    versions = [left.copies.version for left in found if not left.copies.present]
+    """Count these independent targets for the versions that would be left on at most one node that answers.
+
+    Beside a node, targets are further copies, and do not replace those that members should have.
+    """
+    versions = [left.copies.version for left in found if left.copies.present <= 1]
     if not targets or not versions:
         return found
     located = await locate_versions(connection.link, versions, home=connection.home.node)
@@ -112,10 +118,17 @@ async def _add_targets(
         version = left.copies.version
         if (replication := replications.get(version.claim)) is None:
             return left
+        having = [line for line in targets if line.id in replication.targets]
+        names = tuple(line.name for line in having)
+        if left.copies.present:
+            # Without a local copy, the content on a target has been counted already, as this computer's copy.
+            counts_home = connection.home.node not in going and not left.copies.offloaded
+            may_be_counted = counts_home and any(line.only_there for line in having)
+            return replace(left, targets=names, further_copies=len(having) - may_be_counted)
         is_safe_on_targets = bool(replication.has_enough_targets) and replication.grade is Grade.SAFE
-        copies = max(int(is_safe_on_targets), sum(line.id in replication.targets for line in targets))
+        copies = max(int(is_safe_on_targets), len(having))
         wanted = copies if replication.has_enough_targets else max(copies, left.copies.wanted)
-        return Remains(VersionCopies(version, copies, wanted)) if copies else left
+        return Remains(VersionCopies(version, copies, wanted), targets=names) if copies else left
 
     return [add(left) for left in found]
 

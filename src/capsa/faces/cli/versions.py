@@ -32,9 +32,9 @@ _NAMED_MAX: Final = 3
 
 
 def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> dict[str, object]:
-    """Return the fields of a `File` that `ls` and `info` print: all but `offloaded` and `version`."""
+    """Return the fields of a `File` that `ls` and `info` print: all but `offloaded`, `version`, `safe_on_targets`."""
     fields = asdict(file_of(version, copies, with_id=False))
-    del fields["offloaded"], fields["version"]
+    del fields["offloaded"], fields["version"], fields["safe_on_targets"]
     if not fields["conflict"]:
         del fields["conflict"]
     return fields

@@ -32,6 +32,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, Path,
 
 def test_a_loss_is_told_in_words() -> None:
     ben = Peer("b" * 52, "o" * 52, "Ben", "attic", "alive", (), 0, 0, None)
+    assert "This counts the copies on USB." in loss_lines(Loss((ben,), 40, 0, 0, 40, 0, targets=("USB",)))
     assert loss_lines(Loss((ben, ben), files=40, lost=0, one_copy=12, fewer=0, unknown=0)) == [
         "Without Ben: no file of yours lost, 12 with one copy left.",
         "Safe for your files: yes",

@@ -12,11 +12,11 @@ from capsa.api.members.network import ask_balance
 from capsa.api.results import Loss
 from capsa.api.targets.listing import find_recovery_targets
 from capsa.core.ids import format_id
-from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, join, show_size
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, show_name
+from capsa.faces.cli.output import Screen, safe_line, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -66,4 +66,6 @@ def loss_lines(loss: Loss) -> list[str]:
     if loss.fewer > loss.one_copy:
         left.append(f"{loss.fewer:,} with fewer copies than wanted")
     rest = warnings_of(replace(loss, lost=0))
+    if loss.targets:
+        rest.insert(0, f"This counts the copies on {safe_line(join(loss.targets))}.")
     return [f"Without {names}: {', '.join(left)}.", *rest, f"Safe for your files: {'yes' if loss.safe else 'no'}"]

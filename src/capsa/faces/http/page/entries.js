@@ -15,9 +15,9 @@ const ORDERS = {
 
 // An entry of a listing: a file, or a folder, whose key ends with a slash.
 export function entryOf(file) {
-  const { key, kind, size, media_type: type, mtime, copies, offloaded, version } = file;
+  const { key, kind, size, media_type: type, mtime, copies, offloaded, safe_on_targets, version } = file;
   const folder = kind === "folder";
-  return { key: folder ? `${key}/` : key, name: key.slice(key.lastIndexOf("/") + 1), folder, empty: folder, size, type, time: new Date(mtime).getTime(), copies, offloaded, version };
+  return { key: folder ? `${key}/` : key, name: key.slice(key.lastIndexOf("/") + 1), folder, empty: folder, size, type, time: new Date(mtime).getTime(), copies, offloaded, safe_on_targets, version };
 }
 
 export const folderOf = (key) => ({ key, name: bare(key).slice(parentOf(key).length), folder: true, size: 0, time: 0 });

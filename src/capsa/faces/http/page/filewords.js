@@ -8,11 +8,12 @@ export const iconOf = (entry) => (entry.folder ? "folder" : KINDS.find(([type]) 
 export const kindOf = (type) => KINDS.find(([start]) => type?.startsWith(start))?.[2] ?? type ?? "File";
 
 // In how many copies a file is, and whether that is well: `look` is "good", "warn" or "".
-export function copiesOf({ copies, offloaded }) {
+export function copiesOf({ copies, offloaded, safe_on_targets: isOnTargets }) {
   if (!copies) return { text: "from another computer", look: "" };
+  if (isOnTargets) return { text: "on a backup disk or bucket", look: "good" };
   // The API's numbers include the local copy. The setting counts only remote copies, and so does the web UI.
   const [made, wanted] = [copies.durable, copies.wanted].map((number) => Math.max(0, number - (offloaded ? 0 : 1)));
-  if (!wanted) return { text: "on this computer only", look: "" };
+  if (!wanted) return { text: "no remote copies", look: "" };
   const text = count(wanted, "remote copy", "remote copies");
   if (made < wanted) return { text: `${made} of ${text}`, look: "warn" };
   return { text: `${text}${copies.offline ? `, ${copies.offline} off` : ""}`, look: "good" };

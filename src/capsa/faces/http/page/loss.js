@@ -33,6 +33,7 @@ export function tellLoss(house, loss, here) {
   told.push(...lossLines({ ...loss, lost: 0 }));
   if (loss.one_copy) told.push(`${count(loss.one_copy, "file")} would have a single copy left, until new ones are made.`);
   else if (loss.fewer) told.push(`${count(loss.fewer, "file")} would have fewer copies, until new ones are made.`);
+  if (loss.targets.length) told.push(`This counts the copies on ${list(loss.targets)}.`);
   const back = !endangered(loss) && !loss.metadata ? "everything" : loss.lost + loss.unknown < loss.files && "the rest";
   if (back && house.nodes.some((node) => node.node === here)) told.push(`This computer's keys would be gone, too: your 24 recovery words bring ${back} back.`);
   return told.flatMap((one) => [one, " "]);
