@@ -10,10 +10,12 @@ import pytest
 from capsa.core.schedule import (
     BUSY_S,
     DAY,
+    PAST_RUNS_MAX,
     QUIET_S,
     FolderHistory,
     FolderRule,
     Pace,
+    PastRun,
     Run,
     describe_failures,
     describe_gap,
@@ -99,8 +101,32 @@ def test_a_failure_is_tried_again_ever_less_often() -> None:
 def test_a_failed_run_changes_nothing_but_the_reason() -> None:
     before = FolderHistory(1.0, 50.0, 7)
     after = Run(problem="it is empty").after(before, 60.0)
-    assert after == FolderHistory(1.0, 50.0, 7, problem="it is empty")
-    assert Run(9, 1).after(after, 70.0) == FolderHistory(1.0, 70.0, 9, 1)
+    failed = PastRun(60.0, "failed", reason="it is empty")
+    assert after == FolderHistory(1.0, 50.0, 7, problem="it is empty", runs=(failed,))
+    assert Run(9, 1).after(after, 70.0) == FolderHistory(1.0, 70.0, 9, 1, runs=(failed, PastRun(70.0, "incomplete")))
+
+
+@pytest.mark.parametrize(
+    ("run", "remembered"),
+    [
+        (Run(1, new_bytes=5), PastRun(1.0, "stored", 5)),
+        (Run(1, new_bytes=5, lacks_targets=True), PastRun(1.0, "uncopied", 5)),
+        (Run(1, 1, failure="unreadable", lacks_targets=True), PastRun(1.0, "incomplete", 0, "unreadable")),
+        (Run(1, kept_back="no snapshot"), PastRun(1.0, "incomplete", 0, "no snapshot")),
+        (Run(problem="unlock them", locked=True), PastRun(1.0, "failed", 0, "Your keys were locked")),
+        (Run(problem=5000 * "x"), PastRun(1.0, "failed", 0, 199 * "x" + "…")),
+    ],
+)
+def test_a_run_is_remembered_with_its_outcome(run, remembered) -> None:
+    assert run.after(FolderHistory(), 1.0).runs == (remembered,)
+
+
+def test_an_old_failure_leaves_the_history_even_if_the_clock_was_set_back() -> None:
+    history = Run(problem="it is empty").after(FolderHistory(size=9), 5000.0)
+    assert history.size == 9
+    for began in range(PAST_RUNS_MAX):
+        history = Run(1).after(history, began)
+    assert [one.began for one in history.runs] == list(range(PAST_RUNS_MAX))
 
 
 def test_who_asks_is_told_since_when_a_folder_was_not_stored_and_why() -> None:
@@ -163,4 +189,6 @@ def test_a_watched_folder_gets_one_snapshot_an_hour_and_a_clock_that_was_ahead_h
     assert [may_snapshot(often, made, now, watched=1) for now in (10.0, 1060.0, 1000.0 + HOUR)] == [True, False, True]
     changed = Run(1, changed=True).after(made, 2000.0)
     assert (changed.snapshot, changed.changed) == (1000.0, True)
-    assert Run(1, snapshot=True).after(changed, 3000.0) == FolderHistory(kept=3000.0, files=1, snapshot=3000.0)
+    assert Run(1, snapshot=True).after(changed, 3000.0) == FolderHistory(
+        kept=3000.0, files=1, snapshot=3000.0, runs=(*changed.runs, PastRun(3000.0, "stored"))
+    )

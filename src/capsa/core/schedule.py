@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta, tzinfo
-from typing import Final
+from typing import Final, Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -21,6 +21,9 @@ FOLDERS_MAX: Final = 100
 EVERY_SECONDS: Final = (60, 366 * DAY)
 """The shortest and the longest time between two runs."""
 LOCAL_COPY: Final = ("auto", "yes", "no")
+PAST_RUNS_MAX: Final = 48
+"""How many runs of a folder are remembered: two days of an hourly backup, or seven weeks of a daily one."""
+_REASON_LENGTH_MAX: Final = 200
 
 QUIET_S: Final = 5.0
 """How long nothing may have changed before a folder, or a file in it, is read: it may be half written."""
@@ -107,6 +110,19 @@ def is_due(rule: FolderRule, kept: float, now: float, zone: tzinfo | None = None
     return not 0 < kept <= now or now >= next_time(rule, kept, zone)
 
 
+class PastRun(Struct, frozen=True, omit_defaults=True):
+    """One run in the history of a scheduled backup."""
+
+    began: float
+    """In Unix seconds."""
+    outcome: Literal["stored", "uncopied", "incomplete", "failed"]
+    """An `uncopied` run stored all files, but reached too few targets. An `incomplete` one left out files or steps."""
+    new_bytes: int = 0
+    """The data that the run added, after deduplication."""
+    reason: str = ""
+    """Why the run failed or was incomplete; a long text is cut off."""
+
+
 class FolderHistory(Struct, frozen=True):
     """What became of a folder: `kept` is when the last run began that stored it, 0 if none did (Unix seconds).
 
@@ -135,6 +151,11 @@ class FolderHistory(Struct, frozen=True):
     def last_backup(self) -> float:
         """When the folder was last backed up, by this computer or by the one that it replaces; 0 if never."""
         return self.kept or self.inherited
+
+    size: int | None = None
+    """The bytes of the `files`; None until a run has counted them."""
+    runs: tuple[PastRun, ...] = ()
+    """The last `PAST_RUNS_MAX` runs, in the order in which they were made."""
 
 
 def may_snapshot(
@@ -208,11 +229,18 @@ class Run(Struct, frozen=True):
     kept_back: str = ""
     waited_s: float = 0.0
     """How long it waited for copies. That is no work, so it does not lengthen the pause before the next run."""
+    size: int | None = None
+    """As in `FolderHistory`."""
+    new_bytes: int = 0
+    """As in `PastRun`."""
+    lacks_targets: bool = False
+    """Whether targets take the place of members, and too few of them got this backup."""
 
     def after(self, history: FolderHistory, began: float) -> FolderHistory:
         """Return the history with this run, which `began` at that time."""
+        runs = (*history.runs, self._as_past_run(began))[-PAST_RUNS_MAX:]
         if self.problem:
-            return replace(history, problem=self.problem, locked=self.locked)
+            return replace(history, problem=self.problem, locked=self.locked, runs=runs)
         return FolderHistory(
             history.since,
             began,
@@ -223,7 +251,19 @@ class Run(Struct, frozen=True):
             snapshot=began if self.snapshot else history.snapshot,
             changed=self.changed,
             kept_back=self.kept_back,
+            size=self.size,
+            runs=runs,
         )
+
+    def _as_past_run(self, began: float) -> PastRun:
+        reason = "Your keys were locked" if self.locked else self.problem or self.failure or self.kept_back
+        if len(reason) > _REASON_LENGTH_MAX:
+            reason = f"{reason[: _REASON_LENGTH_MAX - 1]}…"
+        if self.problem:
+            return PastRun(began, "failed", reason=reason)
+        if self.failed or self.kept_back:
+            return PastRun(began, "incomplete", self.new_bytes, reason)
+        return PastRun(began, "uncopied" if self.lacks_targets else "stored", self.new_bytes)
 
 
 class RunOrder(Struct, frozen=True):

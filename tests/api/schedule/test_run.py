@@ -73,7 +73,7 @@ async def test_a_run_ends_with_a_snapshot_if_anything_changed_and_the_view_follo
     first = await run_once(order)
     assert (first.files, first.snapshot, first.changed) == (8, True, False)
     order = replace(order, history=first.after(order.history, 1.0))
-    assert await run_once(order) == Run(8)  # nothing to show
+    assert await run_once(order) == Run(8, size=8)  # nothing to show
     (music / "1").rename(music / "one")
     assert (await run_once(replace(order, snapshot=False))).changed
     moved = await run_once(replace(order, history=replace(order.history, changed=True)))
@@ -129,11 +129,11 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
 
     monkeypatch.setattr("capsa.api.backup.upload.put_sources", put)
     order = order_for(home, tmp_path)
-    assert await run_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
+    assert await run_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True, size=0)
     outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))
     assert json.decode(json.encode(await run_once(order)))["failure"] == "caf\\xe9 cannot be read"
     outcomes[1] = FailedFile("b", ChangedError("It changes."))
-    assert await run_once(order) == Run(files=1, failed=1, failure="It changes", changed=True)
+    assert await run_once(order) == Run(files=1, failed=1, failure="It changes", changed=True, size=0)
     outcomes.append(FailedFile("c", NoSpaceError("The disk is full.")))
     assert (await run_once(order)).problem == "The disk is full"
 

@@ -13,10 +13,12 @@ from msgspec.structs import replace
 
 from capsa.api.backup.mass_changes import check_changes
 from capsa.api.backup.overlaps import check_backup_folder
-from capsa.api.backup.ownership import find_clash
+from capsa.api.backup.ownership import find_clash, last_backup
 from capsa.api.backup.progress import BackupProgress, running_backups
 from capsa.api.backup.settled import check_folder
+from capsa.api.copies.local_copy import keeps_local_copy
 from capsa.api.desktop.local_folders import typed_folder, usual_folders
+from capsa.api.desktop.space import find_other_places
 from capsa.api.health.notifications import notifier_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
@@ -28,6 +30,7 @@ from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import USUAL_RULES, continue_backup, kept_rules, new_rule, save_schedule
 from capsa.api.schedule.status import is_requested, read_records, request_run
 from capsa.api.snapshots.file_warnings import describe_cloud_only
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.client.copies.replication import glance_at_summary
 from capsa.client.files.disk_paths import part_of
@@ -37,12 +40,30 @@ from capsa.core.files.names import SEPARATOR, check_new_key
 from capsa.core.health.lost_catalogs import describe_lost_catalogs
 from capsa.core.schedule import FolderRule, describe_failures, history_of
 from capsa.core.snapshots.rules import KeepRules, describe_rules
+from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 _EVERY_S: Final = 3600
 """Not at night: a laptop is off then. A run that finds no change makes no snapshot."""
 _RULES: Final = replace(USUAL_RULES, hourly=24)
 _NAMES_TRIED: Final = 20
+
+
+class BackupRun(Struct, frozen=True):
+    """One run of a scheduled backup. The fields mean the same as in `capsa.core.schedule.PastRun`."""
+
+    began: datetime
+    outcome: str
+    new_bytes: int
+    reason: str
+
+
+class BackupOrigin(Struct, frozen=True):
+    """A stored folder or file that is a backup, with or without a schedule."""
+
+    key: str
+    here: bool
+    """Whether this computer made its last backup, so that it can be restored to where it came from."""
 
 
 class LocalBackup(Struct, frozen=True):
@@ -59,6 +80,12 @@ class LocalBackup(Struct, frozen=True):
     last: datetime | None
     files: int
     problem: str
+    size: int | None = None
+    """The bytes of the `files`; None until a run has counted them."""
+    runs: tuple[BackupRun, ...] = ()
+    """The latest runs, the oldest first."""
+    local_copy: bool = True
+    """Whether its runs keep a copy in the data directory."""
 
 
 class LocalBackups(Struct, frozen=True):
@@ -78,14 +105,25 @@ class LocalBackups(Struct, frozen=True):
     """The backups that run now, also those of folders without a schedule."""
     lost_catalogs: str = ""
     """A sentence that names the revoked computers whose catalogs are lost, until the owner acknowledges that."""
+    other_places: tuple[str, ...] = ()
+    """The names of the members or targets that restores would need without a local copy."""
 
 
 async def list_local_backups(connection: HomeConnection) -> LocalBackups:
     """Return this computer's backups; the keys may be locked."""
     unattended = await can_open_unattended(connection)
     found = await asyncio.to_thread(_read_backups, connection.home.root, connection.clock.now(), unattended=unattended)
+    found = replace(found, other_places=await find_other_places(connection))
     lost = (await glance_at_summary(connection.link)).lost_catalogs
     return replace(found, lost_catalogs=describe_lost_catalogs([one.computer for one in lost]))
+
+
+async def list_origins(connection: HomeConnection) -> tuple[BackupOrigin, ...]:
+    """Return the keys that any of the owner's computers has backed up, as the snapshots tell."""
+    backups = [one for one in await find_snapshots(connection) if one.run and one.run.owns]
+    keys = sorted({one.prefix for one in backups})
+    latest = (last_backup(one for one in backups if one.prefix == key) for key in keys)
+    return tuple(BackupOrigin(one.prefix, one.maker == connection.home.node) for one in latest if one)
 
 
 def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
@@ -106,6 +144,9 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
             moment_if(history.kept),
             history.files,
             f"{problem} {describe_cloud_only(root, rule.key)}".strip(),
+            size=history.size,
+            runs=tuple(BackupRun(moment(one.began), one.outcome, one.new_bytes, one.reason) for one in history.runs),
+            local_copy=keeps_local_copy(root, rule.key, rule.local_copy),
         )
 
     rules = settings.keep or ()

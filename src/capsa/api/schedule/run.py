@@ -126,6 +126,9 @@ def run_of(done: BackupSummary) -> Run:
         snapshot=done.snapshot is not None,
         changed=done.snapshot is None and done.stored > 0,
         kept_back=as_note(done.left_undone),
+        size=done.size,
+        new_bytes=done.sent,
+        lacks_targets=done.has_enough_targets is False,
     )
 
 

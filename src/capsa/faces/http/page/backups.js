@@ -5,11 +5,13 @@ import { chooseLocal, localName } from "./chooser.js";
 import { ask, button, doing, h, keepShowing, notify, sheet } from "./dom.js";
 import { hashOf, pastHash } from "./filerow.js";
 import { icon as draw } from "./icons.js";
+import { localCopyCard } from "./localcopy.js";
 import { allowUnattended } from "./passphrase.js";
 import { copiesCard, progressLines } from "./progress.js";
 import { jobLines, openRestore } from "./restore.js";
-import { targetCards, targetJobs } from "./targets.js";
-import { ago, count, dayAndTime } from "./words.js";
+import { runsChart } from "./runs.js";
+import { targetCards, targetJobs, withSpace } from "./targets.js";
+import { ago, count, dayAndTime, size } from "./words.js";
 
 export const title = "Backups";
 export const icon = "shield";
@@ -21,11 +23,11 @@ export function show(_place, main) {
   return keepShowing(main, EVERY_MS, async () => {
     const [toDo, status, { restorations }, { nodes }] = await Promise.all([call("GET", "/to-do"), call("GET", "/status"), call("GET", "/restorations"), call("GET", "/peers")]);
     const { node, backups, targets, targets_left_behind: left } = status;
-    const [here, jobs] = toDo.local ? await Promise.all([call("GET", "/local/backups"), targetJobs()]) : [];
+    const [here, jobs, measured] = toDo.local ? await Promise.all([call("GET", "/local/backups"), targetJobs(), withSpace(targets)]) : [];
     const others = backups.filter(({ state }) => state === "elsewhere");
     return h("div", { class: "column" }, h("h1", {}, title),
       copiesCard(status, here?.running.some(({ stage }) => stage === "storing")),
-      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...folderCards(here), adding(here), ...targetCards(targets, left, jobs, nodes.length > 1)]
+      here ? [...warnings(here, toDo, node), ...restorations.map(jobCard), ...folderCards(here), adding(here), localCopyCard(here, status), ...targetCards(measured, left, jobs, nodes.length > 1)]
         : h("p", { class: "sheet" }, "Backups are set up at the computer that has the folders. Open capsa there, from its menu."),
       others.length > 0 && [h("h2", {}, "From your other computers"), ...others.map((one) => otherCard(one, toDo.local))]);
   });
@@ -45,6 +47,7 @@ function warnings(here, toDo, node) {
 }
 
 const jobCard = (job) => sheet("again", `Restore of ${job.key}`, jobLines(job));
+const placeOf = (place, backup) => h("p", { class: "quiet" }, place, backup.last && backup.size !== null && ` · ${size(backup.size)}`);
 const lastOf = ({ last, files }) => (last ? h("span", { title: dayAndTime(last) }, `Last stored ${ago(last)}: ${count(files, "file")}.`) : "Not stored yet.");
 const waysBack = (key, local, home) => [
   h("a", { class: "button", href: pastHash(`${key}/`), "aria-label": `Earlier days of ${key}` }, draw("clock"), "Earlier days"),
@@ -62,17 +65,18 @@ function card(backup, index, all, progress) {
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${key}`, ...options });
   const stop = async () => await ask(`Stop backing up ${key}?`, "The stored files and their snapshots are kept. The folder on this computer is not touched.", "Stop", { danger: true }) && call("POST", "/local/backups/stop", { path });
   const now = { idle: `Backed up ${backup.schedule}.`, waiting: "The backup starts in a moment.", running: "Working on it now. You may close this page.", stopped: "The backup is stopped." }[state];
-  return sheet("folder", h("a", { href: hashOf(`${key}/`) }, key), h("p", { class: "quiet" }, path),
+  return sheet("folder", h("a", { href: hashOf(`${key}/`) }, key), placeOf(path, backup),
     h("p", {}, lastOf(backup), ` ${now}`),
     progress && progressLines(progress),
     backup.problem !== "" && state !== "stopped" && h("p", { class: "bad" }, backup.problem),
+    runsChart(backup),
     h("p", { class: "note" }, backup.keeps === all[index - 1]?.keeps ? `Deleted files stay as long as in ${all[index - 1].key}.` : backup.keeps),
     h("p", { class: "actions" },
       state === "stopped" ? act("Resume", () => add(path)) : act("Back up now", () => call("POST", "/local/backups/run", { key }), { picture: "upload", disabled: state !== "idle" }),
       backup.last && waysBack(key, true, true), state !== "stopped" && act("Stop …", stop, { look: "plain" })));
 }
 
-const otherCard = (backup, local) => sheet("folder", h("a", { href: hashOf(`${backup.key}/`) }, backup.key), h("p", { class: "quiet" }, `on “${backup.computer}”`),
+const otherCard = (backup, local) => sheet("folder", h("a", { href: hashOf(`${backup.key}/`) }, backup.key), placeOf(`on “${backup.computer}”`, backup),
   h("p", {}, lastOf(backup)), backup.problem !== "" && h("p", { class: "bad" }, "Its backup failed or is overdue. Open capsa on that computer."), backup.last && h("p", { class: "actions" }, waysBack(backup.key, local, false)));
 
 export async function chooseBackup() {

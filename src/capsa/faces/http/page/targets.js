@@ -43,10 +43,23 @@ const jobLine = ({ action, state, copied, outcome }) => (state === "running"
   ? h("p", {}, `${RUNNING[action]}${copied ? `: ${size(copied)} copied so far.` : " …"} You may close this page.`)
   : h("p", { class: state === "done" ? "good" : "bad" }, outcome));
 
+// Return the targets, each with the `space` of its disk if that is plugged in.
+export async function withSpace(targets) {
+  const { spaces } = await call("GET", `${TARGETS}/space`);
+  return targets.map((target) => ({ ...target, space: spaces.find((one) => one.target === target.id) }));
+}
+
+function spaceLine({ space, condition }) {
+  if (!space) return condition === "absent" && h("p", { class: "note" }, "Its free space is shown while it is plugged in.");
+  const used = h("span", {});
+  used.style.width = `${Math.round(100 * (1 - space.free / space.size))}%`;
+  return h("p", { class: "row" }, h("span", { class: "gauge" }, used), `${size(space.free)} free of ${size(space.size)}`);
+}
+
 function card(target, job) {
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${target.name}`, disabled: job?.state === "running", ...options });
   const sync = (check) => () => call("POST", `${TARGETS}/sync`, { name: target.id, check });
-  return sheet("disk", target.name, h("p", { class: "quiet" }, target.location), targetLines(target, job),
+  return sheet("disk", target.name, h("p", { class: "quiet" }, target.location), targetLines(target, job), spaceLine(target),
     h("p", { class: "note" }, `This computer's backups take ${size(target.size)} on it. Deleted files stay on it for ${count(target.bin_days, "day")} longer.`),
     h("p", { class: "actions" }, act("Update now", sync(false), { picture: "upload" }), act("Check and repair", sync(true)), act("Remove …", () => removeTarget(target), { look: "plain" })));
 }

@@ -10,8 +10,16 @@ from msgspec.structs import replace
 
 from capsa.api.backup import mass_changes
 from capsa.api.backup.overlaps import find_overlaps
-from capsa.api.desktop.backups import LocalBackups, add_backup, back_up_soon, list_local_backups
+from capsa.api.desktop.backups import (
+    BackupOrigin,
+    LocalBackups,
+    add_backup,
+    back_up_soon,
+    list_local_backups,
+    list_origins,
+)
 from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
+from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_copy
 from capsa.core.text.advice import plain_message
 from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.restorations import RestoreJob
@@ -55,6 +63,18 @@ class Relocating(Struct, frozen=True):
     wait: bool = False
 
 
+class BackupOrigins(Struct, frozen=True):
+    """The stored folders that are backups."""
+
+    origins: tuple[BackupOrigin, ...]
+
+
+class LocalCopyChoice(Folder, frozen=True):
+    """A scheduled backup, and whether it is to `keep` a local copy."""
+
+    keep: bool
+
+
 @routes.add("GET", "/api/v1/local/folders", local=True)
 async def get_local_folder(call: Call, query: LocalPath) -> LocalFolder:
     """List a folder of this computer."""
@@ -86,6 +106,24 @@ async def run_backup(call: Call, body: Folder) -> None:
 async def stop_backup(call: Call, body: LocalPath) -> None:
     """Stop backing it up; what is stored stays."""
     await call.client.stop_backup(typed_folder(body.path))
+
+
+@routes.add("GET", f"{_BACKUPS}/origins", local=True)
+async def get_origins(call: Call) -> BackupOrigins:
+    """List the stored folders that are backups, also those without a schedule."""
+    return BackupOrigins(await list_origins(await call.connection()))
+
+
+@routes.add("GET", f"{_BACKUPS}/local-copy", local=True)
+async def get_local_copy(call: Call) -> LocalCopy:
+    """Tell where the local copy is, and how large."""
+    return await measure_local_copy(await call.connection(keys=False))
+
+
+@routes.add("POST", f"{_BACKUPS}/local-copy", local=True)
+async def choose_local_copy(call: Call, body: LocalCopyChoice) -> None:
+    """Switch the local copy of a scheduled backup off or on."""
+    await switch_local_copy(await call.connection(), body.key, keep=body.keep)
 
 
 @routes.add("POST", f"{_BACKUPS}/meant", local=True)

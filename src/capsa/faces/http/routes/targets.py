@@ -12,6 +12,7 @@ from msgspec import Struct
 from capsa.api import AddedTarget, BucketArguments, Target
 from capsa.api.desktop.disks import OfferedDisk, offered_disks
 from capsa.api.desktop.local_folders import mounted_disks, typed_folder
+from capsa.api.desktop.space import TargetMeter, TargetSpace
 from capsa.api.schedule.targets import find_removable
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.text.quantities import count_of, show_size
@@ -64,6 +65,12 @@ class TargetList(Struct, frozen=True):
     """This computer's targets."""
 
     targets: tuple[Target, ...]
+
+
+class TargetSpaces(Struct, frozen=True):
+    """The space of the disks and shares that are present."""
+
+    spaces: tuple[TargetSpace, ...]
 
 
 class TargetJobList(Struct, frozen=True):
@@ -146,6 +153,13 @@ async def import_target(call: Call, body: TargetPlace) -> TargetJob:
 async def get_target_jobs(call: Call) -> TargetJobList:
     """Tell how far the work on targets is."""
     return TargetJobList(tuple(_jobs_of(call).jobs.values()))
+
+
+@routes.add("GET", f"{_TARGETS}/space", local=True)
+async def get_target_space(call: Call) -> TargetSpaces:
+    """Tell how much space is free on each target."""
+    meter: TargetMeter = call.request.app.state.target_meter
+    return TargetSpaces(await meter.measure(await ask_targets(await call.connection(keys=False))))
 
 
 def _begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
