@@ -44,7 +44,8 @@ def test_an_older_version_replaces_the_file_on_the_disk_after_a_question(photos,
     page = open_page("#/files/Photos%2F")
     page.set_default_timeout(PATIENCE_MS)
     page.get_by_role("link", name="lake.txt").click()
-    press(page, "Details", "Restore")
+    press(page, "Details")
+    page.locator(".versions").get_by_role("button", name="Restore").click()
     page.get_by_text("It replaces the file on the disk.").wait_for()
     assert (photos / "lake.txt").read_text() == "edited"
     press(page, "Restore")
@@ -52,13 +53,17 @@ def test_an_older_version_replaces_the_file_on_the_disk_after_a_question(photos,
     assert (photos / "lake.txt").read_text() == "lake.txt"
 
 
-def test_an_upload_into_a_backup_is_refused(photos, site, open_page):
+def test_a_backup_offers_no_upload_and_refuses_a_pasted_file(photos, site, open_page):
     page = open_page("#/files/Photos%2F")
     page.set_default_timeout(PATIENCE_MS)
-    page.evaluate("delete window.showOpenFilePicker")
-    with page.expect_file_chooser() as choosing:
-        press(page, "Add files")
-    choosing.value.set_files({"name": "new.txt", "mimeType": "text/plain", "buffer": b"new"})
+    expect(page.locator(".title .primary:visible")).to_have_text(["Restore this folder"])
+    for name in ("Add files", "Add folder", "New folder"):
+        expect(page.get_by_role("button", name=name)).to_be_hidden()
+    page.evaluate("""() => {
+        const clipboardData = new DataTransfer();
+        clipboardData.items.add(new File(["new"], "new.txt"));
+        dispatchEvent(new ClipboardEvent("paste", { clipboardData }));
+    }""")
     page.get_by_text("Nothing was uploaded, because Photos is the backup of a folder on this computer.").wait_for()
     assert site.file("GET", "Photos/new.txt").status == 404
 

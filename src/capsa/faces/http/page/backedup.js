@@ -1,7 +1,30 @@
 // Stored folders that are backups: they follow a folder on a disk, whatever is done to them on the page.
 
-import { recentStatus } from "./api.js";
+import { call, recentStatus } from "./api.js";
 import { ask } from "./dom.js";
+
+const ORIGINS_MS = 60000;
+
+let recent = { asked: -Infinity };
+addEventListener("capsa:changed", () => { recent = { asked: -Infinity }; });
+
+// Return whether this browser may write to the node's disks, and if so, the backups that the snapshots tell of.
+async function askOrigins() {
+  const { local } = await call("GET", "/to-do");
+  return { local, origins: local ? (await call("GET", "/local/backups/origins")).origins : [] };
+}
+
+// Return a function that gives the backup which a key is or lies in, also one without a schedule; else undefined. The
+// backup was made `here` or on another computer, and this browser can restore it to the disk only if it is `local`.
+export async function findBackups() {
+  if (performance.now() > recent.asked + ORIGINS_MS) { // the answer needs all snapshots to be read
+    recent = { asked: performance.now(), answer: askOrigins() };
+    recent.answer.catch(() => { recent = { asked: -Infinity }; });
+  }
+  const [{ kept, backups }, { local, origins }] = await Promise.all([recentStatus(), recent.answer]);
+  const all = [...kept.map(({ key }) => ({ key, here: true })), ...origins, ...backups].map(({ key, here = false }) => ({ key, here, local }));
+  return (key) => all.find((one) => `${key}/`.startsWith(`${one.key}/`));
+}
 
 // Return the backup that one of these keys lies in, if any, and `where` its folder is.
 export async function backupAround(keys) {

@@ -92,8 +92,12 @@ export function takeDrops(folder) {
   addEventListener("dragenter", (event) => {
     if (!has(event)) return;
     depth += 1;
+    if (!veil.hidden) return;
     veil.hidden = false;
     veil.firstChild.textContent = `Drop to store in ${folder() ? folder().slice(0, -1) : "Files"}`;
+    backupAround([folder()]).then((backup) => {
+      if (backup) veil.firstChild.textContent = `${backup.key} is a backup. Put the files into its folder on ${backup.where} instead.`;
+    }, () => {});
   });
   addEventListener("dragleave", (event) => { if (has(event) && --depth <= 0) leave(); });
   addEventListener("dragover", (event) => has(event) && event.preventDefault());

@@ -1,6 +1,6 @@
 // A row of the list of files. It is made once, and filled again and again while the list scrolls.
 
-import { h, iconButton } from "./dom.js";
+import { button, h, iconButton } from "./dom.js";
 import { bare, parentOf } from "./entries.js";
 import { copiesOf, iconOf } from "./filewords.js";
 import { icon, pathOf } from "./icons.js";
@@ -36,9 +36,10 @@ export function makeFileRow(act) {
   const time = h("div", { role: "gridcell", class: "time" });
   const bytes = h("div", { role: "gridcell", class: "size" });
   const more = iconButton("info", "", () => act("details"), { tabindex: -1 });
+  const restore = button("Restore", () => act("restore"), { tabindex: -1, class: "plain restore" });
   const pick = iconButton("check", "", ({ shiftKey }) => act(shiftKey ? "reach" : "pick"), { tabindex: -1, class: "bare pick" });
 
-  function fill(entry, { found, picked, tiles, shelf }) {
+  function fill(entry, { found, picked, tiles, shelf, isBackedUp }) {
     name.parentElement.setAttribute("aria-selected", picked);
     const { folder } = entry;
     const hasDetails = shelf.own && !folder;
@@ -65,7 +66,9 @@ export function makeFileRow(act) {
     set(bytes, many);
     more.title = `${hasDetails ? "Details of" : "Actions for"} ${entry.name}`;
     more.setAttribute("aria-label", more.title);
+    restore.hidden = !isBackedUp;
+    restore.setAttribute("aria-label", `Restore ${entry.name}`);
     pick.setAttribute("aria-label", pick.title = `Select ${entry.name}`);
   }
-  return { cells: [name, copies, time, bytes, h("div", { role: "gridcell", class: "more" }, pick, more)], fill };
+  return { cells: [name, copies, time, bytes, h("div", { role: "gridcell", class: "more" }, restore, pick, more)], fill };
 }

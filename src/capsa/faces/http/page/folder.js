@@ -1,7 +1,7 @@
 // One folder at a time, or what a search finds: of one's own files, or of the others' albums.
 
 import { call, keyPath } from "./api.js";
-import { askInBackup } from "./backedup.js";
+import { askInBackup, backupAround, findBackups } from "./backedup.js";
 import { openDetails } from "./details.js";
 import { ask, askText, button, empty, h, iconButton, notifyProblem, openDialog } from "./dom.js";
 import { download } from "./downloads.js";
@@ -12,6 +12,7 @@ import { icon as picture } from "./icons.js";
 import { allowDragging } from "./moves.js";
 import { Picked } from "./picking.js";
 import { removeEntries } from "./removing.js";
+import { restoreEntries } from "./restore.js";
 import { Rows } from "./rows.js";
 import { looksShared, openShared } from "./sharing.js";
 import { chooseFiles, chooseFolder } from "./choosing.js";
@@ -41,6 +42,7 @@ export function viewOf(shelf) {
       if (here === shown) here = null;
     };
     await shown.load().catch((problem) => { end(); throw problem; });
+    if (shelf.own) shown.learnBackups();
     shown.annotate();
     if (here === shown && place !== shown.prefix) shown.view(place).catch(notifyProblem);
     return end;
@@ -67,6 +69,8 @@ class Folder {
     this.shelf = shelf;
     this.prefix = prefix;
     this.text = "";
+    this.backupOf = () => undefined;
+    this.takesUploads = !prefix; // a folder may be a scheduled backup, which `learnBackups` finds out
     this.entries = new Entries(chosen.order, chosen.down);
     this.loading = new AbortController();
     const parts = prefix.split("/").slice(0, -1);
@@ -85,16 +89,18 @@ class Folder {
     this.making = button("New folder", () => this.makeFolder(), { picture: "plus" });
     this.adding = [button("Add folder", () => chooseFolder(this.prefix), { picture: "folder", class: "wide" }), button("Add files", () => chooseFiles(this.prefix), { picture: "upload", look: "primary" })];
     const itself = folderOf(prefix);
+    this.restoring = button("Restore this folder", () => this.restorer([itself])(), { picture: "again", hidden: true });
+    for (const one of [this.making, ...this.adding]) one.hidden = true;
     this.tools = !shelf.own ? this.buttons([itself])
       : [iconButton("download", prefix ? "Download this folder" : "Download everything", () => download([itself]).catch(notifyProblem)), ...(prefix ? [iconButton("more", "Actions for this folder", () => this.openMenu(itself))] : [])];
     this.picked = new Picked({ all: () => this.entries.all, changed: () => this.rows.refill(), buttons: (entries) => this.buttons(entries) });
-    this.rows = new Rows({ label: "Files", head: [...this.heads, h("div", { role: "columnheader", class: "more" }, h("span", { class: "heard" }, "Details"))], make: makeFileRow, fill: (row, index) => row.fill(this.entries.all[index], { found: Boolean(this.text), picked: this.picked.keys.has(this.entries.all[index].key), tiles: this.tiles, shelf }), click: (event, index) => this.picked.take(event, index), act: (name, index) => this.act(name, this.entries.all[index]) });
+    this.rows = new Rows({ label: "Files", head: [...this.heads, h("div", { role: "columnheader", class: "more" }, h("span", { class: "heard" }, "Details"))], make: makeFileRow, fill: (row, index) => row.fill(this.entries.all[index], { found: Boolean(this.text), picked: this.picked.keys.has(this.entries.all[index].key), tiles: this.tiles, shelf, isBackedUp: Boolean(this.backupOf(this.entries.all[index].key)) }), click: (event, index) => this.picked.take(event, index), act: (name, index) => this.act(name, this.entries.all[index]) });
     main.append(
       h("div", { class: "search" }, picture("search"), this.field),
       h("div", { class: "title" },
         h("div", {},
           this.crumbs, this.heading, h("div", { class: "under" }, this.told, shelf.own && this.earlier)),
-        h("div", { class: "actions" }, this.tiling, this.tools, shelf.own && [this.making, ...this.adding])),
+        h("div", { class: "actions" }, this.tiling, this.tools, shelf.own && [this.restoring, this.making, ...this.adding])),
       this.notes, this.body, this.picked.bar);
     this.hear = (event) => this.take(event.detail);
     this.slash = (event) => {
@@ -132,6 +138,22 @@ class Folder {
     removeEventListener("moved", this.moved);
     removeEventListener("published", this.published);
     removeEventListener("keydown", this.slash);
+  }
+
+  // Offer Restore in backups, and uploads only where they can work. The listing does not wait for these answers.
+  async learnBackups() {
+    this.takesUploads = !await backupAround([this.prefix]).catch(() => null); // if the node is away, an upload says so
+    this.draw();
+    this.backupOf = await findBackups().catch(() => this.backupOf);
+    this.draw();
+    this.picked.show();
+    this.viewer?.showRestore();
+  }
+
+  // Return the function that restores some entries; null unless all of them are in backups.
+  restorer(entries) {
+    const backups = entries.map(({ key }) => this.backupOf(key));
+    return backups.every(Boolean) ? () => restoreEntries(entries, backups).catch(notifyProblem) : null;
   }
 
   // Read what is listed, a page at a time. This waits for the first one; the others are added as they come.
@@ -186,19 +208,23 @@ class Folder {
     if (this.crumbs) this.crumbs.hidden = Boolean(this.text);
     this.rows.element.classList.toggle("found", Boolean(this.text));
     this.rows.element.classList.toggle("tiles", this.tiles);
+    this.rows.element.classList.toggle("restorable", all.some(({ key }) => this.backupOf(key)));
     this.tiling.setAttribute("aria-pressed", this.tiles);
     const none = !all.length && this.whole;
     if (none) this.rows.clear();
     this.tiling.hidden = none;
     for (const one of this.tools) one.hidden = Boolean(this.text) || (none && !this.prefix);
-    this.notes.hidden = this.making.hidden = this.earlier.hidden = Boolean(this.text);
-    for (const one of this.adding) one.hidden = none || Boolean(this.text); // an empty folder has them in its middle
+    this.notes.hidden = this.earlier.hidden = Boolean(this.text);
+    this.making.hidden = Boolean(this.text) || !this.takesUploads;
+    this.restoring.hidden = Boolean(this.text) || !this.backupOf(this.prefix);
+    this.restoring.classList.toggle("primary", !this.takesUploads);
+    for (const one of this.adding) one.hidden = none || this.making.hidden; // an empty folder has them in its middle
     if (!none) {
       if (!this.rows.element.isConnected) this.body.replaceChildren(this.rows.element);
       this.rows.update(all.length, active);
     } else if (this.text) {
       this.body.replaceChildren(empty("search", "Nothing found", `No file or folder has “${this.text}” in its name.`));
-    } else if (!this.shelf.own) {
+    } else if (!this.shelf.own || !this.takesUploads) {
       this.body.replaceChildren(empty("folder", "This folder is empty"));
     } else {
       this.body.replaceChildren(empty("upload", this.prefix ? "This folder is empty" : "Nothing is stored yet", "Drop files or folders here. They are encrypted before they leave this computer.",
@@ -223,6 +249,7 @@ class Folder {
     else if (name === "up") location.hash = this.shelf.hashOf(parentOf(this.prefix));
     else if (name === "details" && !entry.folder && this.shelf.own) openDetails(entry, () => this.remove([entry]));
     else if (name === "details") this.openMenu(entry);
+    else if (name === "restore") this.restorer([entry])();
     else if (name === "all") this.picked.takeAll();
     else if (name === "pick") this.picked.toggle(this.entries.indexOf(entry.key));
     else if (name === "reach") this.picked.reach(this.entries.indexOf(entry.key));
@@ -235,7 +262,8 @@ class Folder {
 
   // Return a button for each thing that can be done with some entries; `first()` is called before it.
   buttons(entries, first = () => {}) {
-    return this.shelf.actions(entries, (some) => this.remove(some)).filter(Boolean).map(([label, picture, work]) =>
+    const restore = this.restorer(entries);
+    return [restore && ["Restore", "again", restore], ...this.shelf.actions(entries, (some) => this.remove(some))].filter(Boolean).map(([label, picture, work]) =>
       button(label, () => { first(); work().catch(notifyProblem); }, { picture }));
   }
 
@@ -376,6 +404,7 @@ class Folder {
       },
       go: (to) => location.replace(this.shelf.hashOf(to.key)),
       remove: this.shelf.own && ((one) => { this.close(); this.remove([one]); }),
+      restorer: (one) => this.restorer([one]),
       close: () => this.close(),
     });
     const others = () => this.shelf.actions([entry]).slice(1).map(([label, picture, work]) => iconButton(picture, label, () => work().catch(notifyProblem)));

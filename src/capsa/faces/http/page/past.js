@@ -1,7 +1,7 @@
 // A folder as it was on an earlier day, by the snapshots that show it.
 
 import { call, fileUrl } from "./api.js";
-import { backupAround, notOnDisk } from "./backedup.js";
+import { backupAround, findBackups, notOnDisk } from "./backedup.js";
 import { ask, button, empty, h, notify, notifyProblem } from "./dom.js";
 import { openChanges } from "./changes.js";
 import { download } from "./downloads.js";
@@ -11,6 +11,7 @@ import { icon as picture } from "./icons.js";
 import { makePastRow } from "./pastrow.js";
 import { openRestore } from "./restore.js";
 import { Rows } from "./rows.js";
+import { hasThumb } from "./thumbs.js";
 import { TimeLine } from "./timeline.js";
 import { openViewer } from "./viewer.js";
 import { count, dayInFull } from "./words.js";
@@ -77,7 +78,7 @@ class Past {
       label: "Files as they were",
       head: ["Name", "Changed", "Size", "Restore"].map((label, index) => h("div", { role: "columnheader", class: ["name", "time", "size", "more"][index] }, h("span", { class: index === 3 ? "heard" : "sort" }, label))),
       make: makePastRow,
-      fill: (row, index) => row.fill(this.entries.all[index], this.at),
+      fill: (row, index) => row.fill(this.entries.all[index], this.listedAt),
       click: (event, index) => this.click(event, this.entries.all[index]),
       act: (name, index) => this.act(name, this.entries.all[index]),
     });
@@ -130,6 +131,8 @@ class Past {
       }
       entries.add([...listing.folders.map(folderOf), ...listing.files.map(entryOf)]);
       this.entries = entries;
+      this.listedAt = query.get("at");
+      if (!after) this.rows.element.classList.toggle("photos", 2 * entries.all.filter(hasThumb).length > entries.all.length);
       after = listing.next;
       this.draw(after === null);
       await pause();
@@ -178,8 +181,9 @@ class Past {
 
   // Have today what was there then; what came later stays. A backup follows its folder, so that is restored instead.
   async bringBack(key, name) {
-    const [{ kept }, { local }] = await Promise.all([call("GET", "/status"), call("GET", "/to-do")]);
-    if (local && kept.some((one) => key.startsWith(`${one.key}/`))) return openRestore(bare(key), { home: true, snapshot: this.days[this.index] }).catch(notifyProblem);
+    const [{ kept }, backupOf] = await Promise.all([call("GET", "/status"), findBackups()]);
+    const origin = backupOf(key);
+    if (origin?.local && origin.here) return openRestore(bare(key), { home: true, snapshot: this.days[this.index] }).catch(notifyProblem);
     const folder = !key || key.endsWith("/");
     const when = dayInFull(this.days[this.index].created);
     if (folder && !(await ask(`Restore ${key ? name : "everything"}?`, `All files in it will be as they were on ${when}. What you added later stays, and so do today's versions.`, "Restore"))) return;

@@ -10,6 +10,7 @@ import { ago, count, list, size, span } from "./words.js";
 
 const HOUR_MS = 3600000;
 const KEPT = "Removed files stay here for about 30 days. A file that is in a snapshot stays for as long as that snapshot: see Earlier days.";
+const STILL_BACKED_UP = "Did you delete a file from a backed-up folder? It stays under Files until the next backup, and under Earlier days after that. Find it there, and choose Restore.";
 
 export const title = "Removed";
 export const icon = "trash";
@@ -19,9 +20,10 @@ export async function show(folder, main, after = "") {
   const crumbs = folder !== "" && h("nav", { class: "crumbs", "aria-label": "Folders" }, h("a", { href: "#/removed/" }, title));
   main.replaceChildren(h("div", { class: "title" }, h("div", {}, crumbs, h("h1", {}, bare(folder) || title), told)));
   const { rows, next, silent } = await call("GET", `/bin?${new URLSearchParams({ folder, after })}`);
-  told.textContent = [rows.length && KEPT, silent.length && `${list(silent)} did not answer, and may have more removed files.`].filter(Boolean).join(" ");
+  told.textContent = [KEPT, silent.length && `${list(silent)} did not answer, and may have more removed files.`].filter(Boolean).join(" ");
   if (!rows.length) {
-    main.append(empty("trash", silent.length ? "No removed file was found" : "Nothing was removed", KEPT));
+    main.append(empty("trash", silent.length ? "No removed file was found" : "Nothing was removed", STILL_BACKED_UP,
+      h("a", { class: "button primary", href: "#/files/" }, "Find a file to restore"), h("a", { class: "button", href: "#/past/" }, "Earlier days")));
     return;
   }
 

@@ -2,22 +2,41 @@
 
 import { call } from "./api.js";
 import { chooseLocal } from "./chooser.js";
-import { askForm, button, choice, h, notifyProblem } from "./dom.js";
+import { askForm, button, choice, h, notifyProblem, openDialog } from "./dom.js";
+import { download } from "./downloads.js";
+import { bare, nameOf } from "./entries.js";
 import { count, dayAndTime, size } from "./words.js";
 
 // Restore what a `snapshot` shows, by default the newest. It can go `home` if it is backed up from this computer.
 export async function openRestore(key, { home, snapshot }) {
   const made = snapshot ?? (await call("GET", "/snapshots")).snapshots.findLast(({ prefix, name }) => prefix === key && !name);
   if (!made) throw new Error(`${key} has no finished backup yet. What is stored so far is under Files.`);
-  const where = !home ? "other" : await askForm(`Restore ${key}`, "Restore", (values) => values.where,
+  await askAndRestore([key], key, home, snapshot);
+}
+
+// Restore entries of Files as they were last backed up. `backups` has the result of `findBackups` for each.
+export async function restoreEntries(entries, backups) {
+  if (backups[0].local) await askAndRestore(entries.map(({ key }) => bare(key)), nameOf(entries), backups.every(({ here }) => here));
+  else offerDownload(entries);
+}
+
+// A phone, or a browser on another computer, may not write to the disks of the node's computer.
+function offerDownload(entries) {
+  const dialog = openDialog(`Restore ${nameOf(entries)}`,
+    h("p", {}, "To put files back into their folder, open capsa on the computer that has the folder, and choose Restore there. On this device, you can download a copy."),
+    h("footer", {}, button("Download", () => { dialog.close(); download(entries).catch(notifyProblem); }, { look: "primary", picture: "download" })));
+}
+
+async function askAndRestore(keys, name, home, snapshot) {
+  const where = !home ? "other" : await askForm(`Restore ${name}`, "Restore", (values) => values.where,
     h("p", {}, snapshot
-      ? `It comes back as it was on ${dayAndTime(made.created)}.`
+      ? `It comes back as it was on ${dayAndTime(snapshot.created)}.`
       : "It comes back as it was last backed up. For a file that was deleted before that, go to Earlier days."),
     choice("radio", "where", "To the original location", "Files that you have changed since are replaced. capsa first saves their current versions under Files, in “before-restore”. New files are kept.", { value: "home", checked: true }),
     choice("radio", "where", "Into another folder", "No file on this computer is replaced.", { value: "other" }));
-  const into = where === "other" ? await chooseLocal(`Restore ${key} into`, "Restore here") : null;
+  const into = where === "other" ? await chooseLocal(`Restore ${name} into`, "Restore here") : null;
   if (where !== "home" && !into) return;
-  await call("POST", "/local/backups/restore", { key, at: snapshot?.id ?? null, into, wait: true });
+  for (const key of keys) await call("POST", "/local/backups/restore", { key, at: snapshot?.id ?? null, into, wait: true });
   location.hash = "#/backups/";
 }
 

@@ -23,7 +23,7 @@ export const thumbUrl = (entry, more) => `/api/v1/thumbnails/${keyPath(entry.key
 // Have an image show an entry, or nothing. It is hidden until it does, and stays so if that fails.
 // The node makes no thumbnails of other members' photos: where one is missing, the browser decodes the original.
 export function showThumb(image, entry) {
-  const url = !entry || !hasThumb(entry) ? null : isDrawing(entry.type) ? fileUrl(entry.key) : thumbUrl(entry);
+  const url = !entry || !hasThumb(entry) ? null : isDrawing(entry.type) ? `${fileUrl(entry.key)}?${versionQuery({ at: entry.at })}` : thumbUrl(entry);
   if (url === (sources.get(image)?.url ?? null)) return;
   const mayStandIn = url && BROWSER_TYPES.test(entry.type) && entry.size <= ORIGINAL_MAX;
   sources.set(image, { url, original: mayStandIn && `${fileUrl(entry.key)}?${versionQuery(entry)}` });

@@ -2,7 +2,7 @@
 
 import { fileUrl, request } from "./api.js";
 import { openDetails } from "./details.js";
-import { h, iconButton, notifyProblem } from "./dom.js";
+import { button, h, iconButton, notifyProblem } from "./dom.js";
 import { icon } from "./icons.js";
 import { preview } from "./preview.js";
 import { openShare } from "./sharing.js";
@@ -11,12 +11,15 @@ import { ago, size } from "./words.js";
 const SWIPE = 60;
 
 // `next(entry, step)` returns a neighbour or null, `go(entry)` goes there; without them there are none.
-export function openViewer({ next = () => null, go, remove, close }) {
+// `restorer(entry)` returns the function that restores a file of a backup; call `showRestore()` when its answer changes.
+export function openViewer({ next = () => null, go, remove, restorer = () => null, close }) {
   let entry = null;
   const name = h("h2", { id: "shown-name", tabindex: -1, autofocus: true });
   const about = h("p", { class: "quiet" });
   const stage = h("div", { class: "stage" });
   const tools = h("div", { class: "actions" });
+  const restore = button("Restore", () => restorer(entry)(), { picture: "again", class: "restore" });
+  const showRestore = () => { restore.hidden = !restorer(entry); };
   const step = (by) => {
     const to = entry && next(entry, by);
     if (to) go(to);
@@ -47,7 +50,8 @@ export function openViewer({ next = () => null, go, remove, close }) {
     before.disabled = !next(what, -1);
     behind.disabled = !next(what, 1);
     before.hidden = behind.hidden = !go;
-    tools.replaceChildren(...(what.tools ?? [iconButton("info", "Details", () => openDetails(what, () => remove(what))),
+    showRestore();
+    tools.replaceChildren(restore, ...(what.tools ?? [iconButton("info", "Details", () => openDetails(what, () => remove(what))),
       iconButton("share", "Share", () => openShare([what]).catch(notifyProblem))]),
       h("a", { class: "button bare", href: `${url}${url.includes("?") ? "&" : "?"}download=true`, download: what.name, title: "Download", "aria-label": "Download" }, icon("download")),
       ...(remove ? [iconButton("trash", "Remove", () => remove(what))] : []), iconButton("close", "Close", close));
@@ -61,5 +65,5 @@ export function openViewer({ next = () => null, go, remove, close }) {
     if (following?.type?.startsWith("image/")) new Image().src = fileUrl(following.key); // it is there when it is asked for
   }
 
-  return { show, end: () => { stage.replaceChildren(); dialog.remove(); } };
+  return { show, showRestore, end: () => { stage.replaceChildren(); dialog.remove(); } };
 }

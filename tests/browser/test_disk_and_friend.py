@@ -1,0 +1,29 @@
+"""A disk counts beside a friend's computer wherever the web UI says where files are."""
+
+from __future__ import annotations
+
+import pytest
+from playwright.sync_api import expect
+
+from capsa.faces.cli.demo.processes import run_well
+from tests.api.household import fill
+from tests.browser.conftest import check_accessible, press
+from tests.browser.disks import disk
+from tests.browser.partners import partner, site
+from tests.browser.waiting import see
+
+__all__ = ["disk", "partner", "site"]
+pytestmark = pytest.mark.big
+
+
+def test_the_disk_is_among_the_places_of_a_file_and_counts_without_the_friend(site, disk, open_page, tmp_path):
+    run_well(site.home, "backup", str(fill(tmp_path / "Letters", "a.txt", "b.txt")), "--to", str(disk))
+    page = open_page("#/files/Letters%2F")
+    press(page, "Details of a.txt")
+    expect(page.locator(".holders li")).to_contain_text(["This computer", "Ben", "USB-1"])
+    check_accessible(page)
+
+    page = open_page("#/network/")
+    page.get_by_role("button", name="What if Ben").press("Enter")
+    see(page, "This counts the copies on USB-1.")
+    expect(page.get_by_text("single copy")).to_be_hidden()
