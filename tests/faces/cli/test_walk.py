@@ -312,6 +312,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     walk("ann", "bin", "restore", "drafts/a", "--remove-added", "--yes", code=2)
     assert walk("ann", "acknowledge", "drafts") == [{"left": 0}]
     assert walk("ann", "acknowledge", "--lost-catalogs") == [{"lost_catalogs": []}]
+    assert walk("ann", "acknowledge", "--unreadable-records", "--yes") == [{"unreadable_records": []}]
 
 
 def walk_the_backups(walk: Walk, out: Path) -> None:

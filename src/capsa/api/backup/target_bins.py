@@ -99,8 +99,8 @@ async def empty_target_bin(
 async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
     if not await is_calm(connection):
         raise RefusedError(
-            f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged, or your catalog "
-            "is incomplete. The bin may have the only good copies of your files.",
+            f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged or cannot be "
+            "ruled out, or your catalog is incomplete. The bin may have the only good copies of your files.",
             advise(
                 "Run `capsa target sync`, and see `capsa status`.",
                 web="Choose Update now under Backups, and see 'capsa status'.",

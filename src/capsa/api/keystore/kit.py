@@ -6,6 +6,7 @@ kit.card         the contact card on the kit that was made last
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
@@ -14,7 +15,7 @@ from typing import Final
 
 from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import NOT_SHOWN, SHOWN, WORDS_FILE, Home, read_note
+from capsa.api.home.folder import SHOWN, WORDS_FILE, Home, read_note
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
@@ -97,7 +98,7 @@ def were_words_shown(root: Path) -> bool | None:
     noted = read_note(root, WORDS_FILE)
     if noted == SHOWN or tried_at(root) is not None:
         return True
-    if noted == NOT_SHOWN:
+    if os.path.lexists(root / WORDS_FILE):  # if it cannot be read, it may have said that they were not
         return False
     return True if read_note(root, _CARD_FILE) else None  # an earlier release noted each kit
 

@@ -13,7 +13,8 @@ UNREADABLE_RECORD: Final = "records"
 """The name of the finding."""
 DISCARD_ADVICE: Final = advise(
     "Check this computer's disk, and that your files are as you expect. "
-    "Then discard the record with: `capsa acknowledge --unreadable-records`"
+    "Then discard the record with: `capsa acknowledge --unreadable-records`",
+    web="Check this computer's disk, and that your files are as you expect. Then acknowledge this warning.",
 )
 
 

@@ -19,6 +19,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_node
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation, judge_files
 from capsa.core.health.lost_catalogs import LOST_CATALOG
+from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.sentences import describe_files
 from capsa.core.text.quantities import count_of
 
@@ -33,6 +34,7 @@ _PROBLEMS: Final = {
     "kept": Problem.DAMAGE,
     "catalog": Problem.DAMAGE,
     LOST_CATALOG: Problem.DAMAGE,
+    UNREADABLE_RECORD: Problem.DAMAGE,
     "backup": Problem.BACKUP,
     "target": Problem.BACKUP,
     "drill": Problem.DRILL,
