@@ -18,7 +18,7 @@ from capsa.api.view.drive import DriveView
 from capsa.api.view.objects import ObjectView
 from capsa.client.link import HomeLink
 from capsa.core.files.safe_saves import FRESH_SECONDS, SafeSaves
-from capsa.errors import CapsaError, DeadlineError, IntegrityError
+from capsa.errors import CapsaError, DeadlineError, IntegrityError, RefusedError
 from capsa.runtime import loop_time
 from capsa.testing.world.inspection import forget_block, lose_disk
 from tests.node.network import noise
@@ -236,3 +236,22 @@ def test_each_saving_that_succeeded_outlives_power_failures_and_the_loss_of_the_
         await street.run("new", check)
 
     in_street(tmp_path, main, seed)
+
+
+@pytest.mark.full
+def test_a_name_of_release_0_4_0_accepts_any_unicode_form_until_one_is_recorded(tmp_path):
+    key, decomposed = "b/\u00e9", "e\u0301".encode()
+
+    async def work(program):
+        with mock.patch("capsa.api.view.drive.Filing", lambda stored, properties, _: (stored, properties)):
+            await Editor(program).put(key, b"1")
+        await Editor(program).put("b/draft", b"twin")
+        drive, late = [DriveView(await program.view(), SafeSaves()) for _ in range(2)]
+        await drive.check_name_forms(b"b/" + decomposed)
+        await drive.write(key, pieces_of(b"2"), exact_name=decomposed)
+        draft, there = await late.find("b/draft"), await late.find(key)
+        with pytest.raises(RefusedError, match="another Unicode form"):
+            await late.carry(draft, key, there, move=False, expected=None, exact_name="\u00e9".encode())
+        assert await program.history(key) == [b"2", b"1"]
+
+    in_street(tmp_path, lambda street: street.run("ann", work, KEEPER))

@@ -72,35 +72,6 @@ def test_new_names_are_refused_as_by_s3_and_http_but_stored_ones_are_served(driv
     assert (sorted(drive.names()), drive.read("new\nline")) == (["Icon\r", "new\nline"], b"2")
 
 
-def test_both_normal_forms_of_a_name_are_one_file(drive):
-    drive(201, "MKCOL", "e\u0301")
-    drive(201, "PUT", "e\u0301/a\u0308", b"mac", user_agent="WebDAVFS/3.0.0")
-    held = drive.lock(200, "\u00e9/\u00e4")
-    drive(423, "PUT", "e\u0301/a\u0308", b"")
-    drive(204, "PUT", "\u00e9/\u00e4", b"windows", **held)
-    assert [*drive.found("e\u0301")] == [drive.path("e\u0301/"), drive.path("e\u0301/\u00e4")]
-    assert drive.history("\u00e9/\u00e4") == {1: b"mac", 2: b"windows"}
-
-
-@pytest.mark.parametrize(("first", "second"), [("e\u0301", "\u00e9"), ("\u00e9", "e\u0301")])
-def test_a_client_cannot_unknowingly_replace_its_upload_under_another_normal_form(drive, first, second):
-    drive(201, "PUT", first, b"1")
-    drive(204, "PUT", first, b"2")
-    drive(200, "HEAD", second)
-    drive(409, "PUT", second, b"twin")
-    drive(201, "PUT", "x.part", b"twin")
-    drive.move(409, "x.part", second)
-    assert drive.read(first) == b"2"
-    drive(204, "PUT", second, b"after reading")
-    drive.names()
-    drive(204, "PUT", first, b"after listing")
-    drive(204, "DELETE", first)
-    drive(201, "PUT", second, b"after deleting")
-    drive(204, "PUT", first, b"from another client", user_agent="other")
-    for name in (first, second):
-        drive(204, "PUT", name, name.encode(), user_agent="WebDAVFS/3.0.0")
-
-
 @pytest.mark.parametrize(
     ("sent", "shown"),
     [

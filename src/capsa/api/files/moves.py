@@ -41,12 +41,13 @@ async def copy_or_move(
     needs_holder: bool = False,
     replaces: bool = False,
     make_way: MakeWay | None = None,
+    name_form: bytes | None = None,
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
     contents = await connection.contents()
     found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
-    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder, replaces)
+    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder, replaces, name_form)
     is_published = await check_route(connection, route)
     files = connection.files()
     await files.catalog.release_stale()

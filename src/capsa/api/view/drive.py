@@ -1,6 +1,7 @@
 """Files as a drive has them: in folders that are made and stay, with times and properties, and saved in several steps.
 
 A write, copy or move succeeds only once another node has it, as for `objects`. Links are left out.
+`name_forms` explains the parameter `exact_name`.
 """
 
 from __future__ import annotations
@@ -16,8 +17,9 @@ from capsa.api.files.moves import check_route, copy_or_move
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.remove import remove
 from capsa.api.view.files import hide, hiding
+from capsa.api.view.name_forms import check_name_form, check_renaming, name_form_for
 from capsa.api.view.objects import ObjectView
-from capsa.api.view.tree import Children, Item, Tree
+from capsa.api.view.tree import Children, Item, Tree, item_of
 from capsa.client.bin.listing import removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.versions import Expected, version_id
@@ -60,6 +62,12 @@ def as_seen(item: Item | None) -> Expected:
     """Return the condition that a key still has this file, or nothing."""
     seen = None if item is None or item.version is None else version_id(item.version)
     return lambda held: held == seen
+
+
+def _check_no_twin(now: KeyView, exact_name: bytes | None) -> None:
+    """Raise `RefusedError` if a concurrent request has stored a key under another Unicode form of its name."""
+    if now.current is not None:
+        check_name_form(item_of(now), exact_name)
 
 
 class DriveView:
@@ -131,6 +139,16 @@ class DriveView:
         if name_of_key(name := last_part(key)) is None and name != _FINDERS_ICON and await self.find(key) is None:
             raise UsageError("A new name must be UTF-8, without control characters and those that capsa reserves.")
 
+    async def check_name_forms(self, path: bytes) -> None:
+        """Raise `RefusedError` if a path names a file, or a folder above it, in another Unicode form than listings do.
+
+        The access key's own folder may have any form: that part of the path is typed into the client's settings.
+        """
+        key = await self.key_of(path)
+        for one, name in zip((*folders_of(key), key), path.split(SEPARATOR.encode()), strict=True):
+            if not self.guard.key.leads_to_folder(one + SEPARATOR) and (item := await self.find(one)):
+                check_name_form(item, name)
+
     async def write(
         self,
         key: str,
@@ -140,6 +158,7 @@ class DriveView:
         expected: Expected | None = None,
         observe: Observer = lambda data: None,
         finish: Callable[[], None] = lambda: None,
+        exact_name: bytes | None = None,
     ) -> VersionEntry:
         """Store a new version, which keeps the properties of the last. `finish` may refuse it behind the last byte."""
         view = self._view
@@ -157,13 +176,15 @@ class DriveView:
             await intake.give_up()
             raise
         labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
-        arrival.entry = self._labelled(arrival.entry, labels, properties_of(Item(key, before.current)))
+        last = Item(key, before.current)
+        arrival.entry = self._labelled(arrival.entry, labels, properties_of(last), name_form_for(last, exact_name))
 
         def decide(now: KeyView) -> Edit:
             if now.current is not None and now.current.kind is Kind.FOLDER:
                 raise ClashError(key, key + SEPARATOR)
             if expected is not None and not expected(None if now.current is None else version_id(now.current)):
                 raise SurpriseError(key)
+            _check_no_twin(now, exact_name)
             return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
 
         changed = await view.submit(Change(key, decide, arrival, expected is not None, needs_holder=True))
@@ -171,10 +192,10 @@ class DriveView:
         assert changed.version is not None
         return changed.version
 
-    async def make_folder(self, key: str, mtime_ns: int | None = None) -> None:
+    async def make_folder(self, key: str, mtime_ns: int | None = None, *, exact_name: bytes | None = None) -> None:
         """Make a folder, which stays when it is empty."""
         await self.check_write(key, as_folder=True)
-        await self._add_folder(key, mtime_ns, {})
+        await self._add_folder(key, mtime_ns, {}, exact_name=exact_name)
 
     async def describe(self, item: Item, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
         """Give an item this time and these properties: as a new version, unless it is still being stored."""
@@ -191,9 +212,10 @@ class DriveView:
         is_own = Right.DELETE in self.guard.key.rights or self._saves.writer_of(item.key) == self.guard.key.id
         renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
-        self._labelled(version, labels, properties)  # refuse too many before anything is claimed
+        name_form = name_form_for(item, None)
+        self._labelled(version, labels, properties, name_form)  # refuse too many before anything is claimed
         arrival = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
-        arrival.entry = self._labelled(arrival.entry, labels, properties, stored)
+        arrival.entry = self._labelled(arrival.entry, labels, properties, name_form, stored)
 
         def decide(now: KeyView) -> Edit:
             if now.current != version:
@@ -204,15 +226,23 @@ class DriveView:
         await view.sight.files.mover.require_separate_copies(f"{item.key} was changed", {arrival.claim.id})
 
     async def _add_folder(
-        self, key: str, mtime_ns: int | None, properties: Mapping[str, str], *, replaces: bool = False
+        self,
+        key: str,
+        mtime_ns: int | None,
+        properties: Mapping[str, str],
+        *,
+        replaces: bool = False,
+        exact_name: bytes | None = None,
     ) -> None:
         sight = self._view.sight
         before = await sight.contents.look_up(key)
         intake = sight.files.intake(await sight.files.destination_after(key, None, PutOptions()))
         arrival = intake.folder(self._own_time(before, mtime_ns))
-        arrival.entry = self._labelled(arrival.entry, Labels(rules=await sight.rules_of(key)), properties)
+        name_form = name_form_for(item_of(before), exact_name)
+        arrival.entry = self._labelled(arrival.entry, Labels(rules=await sight.rules_of(key)), properties, name_form)
 
         def decide(now: KeyView) -> Edit:
+            _check_no_twin(now, exact_name)
             if replaces:
                 return Edit(self._removal_of(now).ended)
             if now.current is not None and now.current.kind is not Kind.FOLDER:
@@ -230,9 +260,14 @@ class DriveView:
         return nearest_mtime(wanted)
 
     def _labelled(
-        self, version: VersionEntry, labels: Labels, properties: Mapping[str, str], stored: int | None = None
+        self,
+        version: VersionEntry,
+        labels: Labels,
+        properties: Mapping[str, str],
+        name_form: bytes | None,
+        stored: int | None = None,
     ) -> VersionEntry:
-        filing = Filing(int(self._view.now) if stored is None else stored, tuple(properties.items()))
+        filing = Filing(int(self._view.now) if stored is None else stored, tuple(properties.items()), name_form)
         return with_labels(version, replace(labels, filing=filing, replaceable=False, renewal=None))
 
     def _is_fresh(self, version: VersionEntry) -> bool:
@@ -246,7 +281,14 @@ class DriveView:
     # --- copying, moving and deleting
 
     async def carry(
-        self, source: Item, target: str, there: Item | None, *, move: bool, expected: Expected | None
+        self,
+        source: Item,
+        target: str,
+        there: Item | None,
+        *,
+        move: bool,
+        expected: Expected | None,
+        exact_name: bytes | None = None,
     ) -> None:
         """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version.
 
@@ -258,8 +300,12 @@ class DriveView:
         await self._check_carry(source, target, move=move, thoroughly=steps_aside or replaces)
         if there is not None and replaces:
             await self._check_replaceable(there, source)
+        name_form = name_form_for(there or Item(target), exact_name)
+        if exact_name is not None:
+            check_renaming(source, name_form)
 
         async def make_way(transaction: CatalogTransaction) -> None:
+            _check_no_twin(await transaction.before.look_up(target), exact_name)
             if replaces:
                 await self._delete_with(target, transaction)
             if steps_aside:
@@ -275,6 +321,7 @@ class DriveView:
             needs_holder=True,
             replaces=replaces,
             make_way=make_way,
+            name_form=name_form,
         )
         kept = [one.copies async for one in carried if one.unchanged]
         if kept and not is_folder:  # the target has these bytes, and nothing was recorded
@@ -329,13 +376,15 @@ class DriveView:
             for some in batched(wanted, RESTORED_MAX):
                 await sight.files.restorer.reinstate(some, ignore_progress)
 
-    async def copy_empty(self, folder: Item, target: str, there: Item | None) -> None:
+    async def copy_empty(
+        self, folder: Item, target: str, there: Item | None, *, exact_name: bytes | None = None
+    ) -> None:
         """Copy a folder without what lies in it."""
         sight = self._view.sight
         await self.check_write(target, as_folder=True)
         if there is not None:
             await self._check_replaceable(there, folder)
-        await self._add_folder(target, None, properties_of(folder), replaces=there is not None)
+        await self._add_folder(target, None, properties_of(folder), replaces=there is not None, exact_name=exact_name)
         inside = [Change(one.key, self._removal_of) async for one in sight.contents.scan(target + SEPARATOR)]
         if inside:
             await ChangeSet(sight.files.recorder, inside, {*folders_of(target), target}).publish()

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import listed_name
 from capsa.core.catalog.pages import Steps
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, look_up
@@ -27,7 +28,7 @@ class Item(Struct, frozen=True, gc=False):
     @property
     def name(self) -> bytes:
         """Return its name in its folder, as a disk would have it."""
-        return unspell(last_part(self.key))
+        return unspell(last_part(self.key)) if self.version is None else listed_name(self.version)
 
 
 class Children(Struct, frozen=True):
@@ -63,7 +64,7 @@ class Tree:
         if not key:
             return Item(key)
         view = await self._contents.look_up(key)
-        return _item(view) if view.current is not None or await self._contents.is_folder(key) else None
+        return item_of(view) if view.current is not None or await self._contents.is_folder(key) else None
 
     async def children(self, folder: str, limit: int, start: str = "") -> Children:
         """Return up to `limit` items of a folder, from the key `start` on. What lies deeper is not read."""
@@ -76,18 +77,19 @@ class Tree:
             if len(items) == limit:
                 return Children(items, view.key)
             if (end := view.key.find(SEPARATOR, len(prefix))) < 0:
-                items.append(_item(view))
+                items.append(item_of(view))
                 continue
             cursor.skip_to(KeyRange.under(view.key[: end + 1]).high or "")
             if items and items[-1].key == view.key[:end]:
                 continue
             own = yield from look_up(self._contents.roots.values(), view.key[:end])
             if own.current is None:  # else it was listed by its own key
-                items.append(_item(own))
+                items.append(item_of(own))
         return Children(items)
 
 
-def _item(view: KeyView) -> Item:
+def item_of(view: KeyView) -> Item:
+    """Return the file or folder that a key shows. It has no version if nothing is stored under the key itself."""
     version = view.current
     if view.metadata and (
         version is None or (version.kind is Kind.FOLDER and version.lamport < view.metadata[0].lamport)

@@ -31,7 +31,7 @@ from capsa.client.files.media import media_type_after
 from capsa.client.scan.jobs import Stored, check_put_key
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import without_rules
+from capsa.core.catalog.labels import with_name_form, without_rules
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.moves import (
     Route,
@@ -237,6 +237,8 @@ class Mover:
             ]
             by_key = {view.key: view for view in views}
             for one in carried:
+                if one.new.key == route.target:
+                    one.new = with_name_form(one.new, route.name_form)
                 if route.move and one.old.kind is Kind.FILE:  # only files can be shared
                     one.formers = [one.old.root, *former_roots(by_key[one.old.key], one.old)]
                     one.shared = is_shared(by_key[one.old.key], one.old)

@@ -10,11 +10,13 @@ from typing import Final
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
+from capsa.core.files.filenames import spell, unspell
+from capsa.core.files.names import last_part
 from capsa.errors import UsageError
 
 _TAG: Final = -1
@@ -51,10 +53,17 @@ class Checksum(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Filing(Struct, frozen=True, array_like=True, gc=False):
-    """What a drive notes of a version: the Unix time when it was `stored`, and `properties` as names and XML."""
+    """What WebDAV records with a version of a file or a folder. Grows."""
 
     stored: int
+    """The Unix time at which the version was stored."""
     properties: tuple[tuple[str, str], ...] = ()
+    """The name and the XML of each property that a client has set."""
+    name_form: bytes | None = None
+    """The file's name as the client sent it, if the key has it in another Unicode form; otherwise empty.
+
+    None if the version was stored by a release that did not record this.
+    """
 
 
 class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
@@ -102,6 +111,22 @@ def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     if len(encoded := msgspec.msgpack.encode(fields)) > ATTRIBUTES_SIZE_MAX:
         raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
     return describe(version, encoded)
+
+
+def listed_name(version: VersionEntry) -> bytes:
+    """Return a version's name within its folder, in the Unicode form in which a WebDAV client has sent it."""
+    part = last_part(version.key)
+    filing = labels_of(version).filing
+    if filing and filing.name_form and spell(filing.name_form) == part:  # otherwise the file was renamed since
+        return filing.name_form
+    return unspell(part)
+
+
+def with_name_form(version: VersionEntry, name_form: bytes | None) -> VersionEntry:
+    """Return a version with this `Filing.name_form`. It stays unchanged for None, or if it has no filing."""
+    if name_form is None or (labels := labels_of(version)).filing is None:
+        return version
+    return with_labels(version, replace(labels, filing=replace(labels.filing, name_form=name_form)))
 
 
 def lasting_id(version: VersionEntry, labels: Labels) -> bytes:

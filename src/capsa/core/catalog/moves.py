@@ -46,6 +46,8 @@ class Route(Struct, frozen=True):
     version: VersionEntry | None = None
     needs_holder: bool = False
     replaces: bool = False
+    name_form: bytes | None = None
+    """The `Filing.name_form` of the versions that arrive at the key `target`; None leaves it unchanged."""
 
     @property
     def done(self) -> str:

@@ -8,5 +8,4 @@
 | read paths, times and checksums; read XML | `requests`; `documents` |
 | write the properties of files in an answer | `properties` |
 | keep Finder's `.DS_Store` for a while | `scratch` |
-| refuse an upload whose name differs from another only in its Unicode form | `twins` |
 """

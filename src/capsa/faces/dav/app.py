@@ -27,7 +27,6 @@ from capsa.faces.dav.methods import METHODS
 from capsa.faces.dav.properties import XML, document
 from capsa.faces.dav.requests import DavError
 from capsa.faces.dav.scratch import Scratch
-from capsa.faces.dav.twins import TwinGuard
 from capsa.faces.http.access import find_key
 from capsa.faces.http.serving import answer
 from capsa.runtime import loop_time
@@ -69,7 +68,7 @@ class DavApp:
 
     def __init__(self, door: Door, hosts: Collection[str] = ()) -> None:
         locks = Locks(loop_time, SystemEntropy())
-        self._share = Share(door, hosts, int(door.clock.now()), locks, Scratch(), TwinGuard(loop_time))
+        self._share = Share(door, hosts, int(door.clock.now()), locks, Scratch())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)

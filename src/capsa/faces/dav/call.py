@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
+from typing import Final
 
 from blake3 import blake3
 from msgspec import Struct
@@ -17,9 +19,13 @@ from capsa.faces.dav.locks import Lock, Locks
 from capsa.faces.dav.properties import Facts, etag_of
 from capsa.faces.dav.requests import DavError, path_in, path_of
 from capsa.faces.dav.scratch import Scratch
-from capsa.faces.dav.twins import Sender, TwinGuard
 from capsa.faces.http.conditions import Conditions, Validators
 from capsa.faces.http.strictness import joined_headers
+
+_APPLE_AGENT: Final = re.compile(r"\b(?:WebDAVFS|WebDAVLib|Darwin|Macintosh|Mac OS X|macOS|iOS)\b")
+"""Finds macOS or iOS in a `User-Agent` header. There, all Unicode forms of a name are the same file."""
+_HARMLESS_METHODS: Final = ("GET", "HEAD", "PROPFIND", "UNLOCK")
+"""The methods that cannot change a file, and so may name it in any Unicode form."""
 
 
 class Share(Struct, frozen=True):
@@ -30,7 +36,6 @@ class Share(Struct, frozen=True):
     opened: int
     locks: Locks
     scratch: Scratch
-    twins: TwinGuard
 
 
 class Call:
@@ -41,7 +46,7 @@ class Call:
         self.drive = drive
         self.share = share
         self.path = path_of(request.scope["raw_path"])
-        self.sender = Sender(drive.guard.key.id, request.headers.get("user-agent", "")[:200])
+        self._is_from_apple = bool(_APPLE_AGENT.search(request.headers.get("user-agent", "")))
         self.key = ""
         self.facts: Facts | None = None
         headers = joined_headers(request)
@@ -52,9 +57,21 @@ class Call:
         """The keys that a condition is about."""
 
     async def looked_up(self) -> Call:
-        """Find out what its path stands for; return this."""
+        """Look up the request's path, and return this call. Raises as `check_name_forms` if it is to be changed."""
         self.key, self.facts = await self.look_up(self.path)
+        # This includes DELETE: a client that cleans up after a refused upload would delete the other file.
+        if self.request.method not in _HARMLESS_METHODS:
+            await self.check_name_forms(self.path)
         return self
+
+    async def check_name_forms(self, path: bytes) -> None:
+        """Raise `RefusedError` if the client may mean another file than the one that a path finds."""
+        if not self._is_from_apple:
+            await self.drive.check_name_forms(path)
+
+    def exact_name(self, path: bytes) -> bytes | None:
+        """Return the last part of a path; None if the client's system does not tell its Unicode forms apart."""
+        return None if self._is_from_apple else path.rpartition(b"/")[2]
 
     async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
         """Return the key of a path, and what it holds."""

@@ -49,8 +49,6 @@ async def get(call: Call) -> Response:
     if (facts := call.existing).is_folder:
         return PlainTextResponse("This is a folder of capsa. Open its address in a program that speaks WebDAV.\n")
     await call.check_conditions()
-    if call.request.method == "GET":
-        call.share.twins.note_read(call.sender, call.key)
     current = await call.validators()
     assert current is not None and facts.etag is not None
     known = {"etag": facts.etag, "last-modified": formatdate(facts.modified, usegmt=True)}
@@ -78,7 +76,6 @@ async def find_properties(call: Call) -> Response:
     if depth == "0" or not facts.is_folder:
         return Response(document("multistatus", told(facts, href)), 207, media_type=XML)
     first = await call.drive.children(call.key)  # before the status: a folder that cannot be read is an error
-    call.share.twins.note_listed(call.sender, call.key)
 
     async def pieces() -> AsyncIterator[bytes]:
         yield BEGIN + told(facts, href).encode()
@@ -126,12 +123,15 @@ async def put(call: Call) -> Response:
         call.share.scratch.keep(call.key, bytes(data) if len(data) <= FILE_SIZE_MAX else b"")
         return answer
     expected = call.expected(call.key, call.facts)
-    with (
-        call.share.twins.storing(call.sender, call.key, call.path, exists=call.facts is not None),
-        call.share.locks.writing(call.key),
-    ):
+    with call.share.locks.writing(call.key):
         version = await call.drive.write(
-            call.key, pieces, mtime_ns=mtime_ns, expected=expected, observe=promise.observe, finish=promise.check
+            call.key,
+            pieces,
+            mtime_ns=mtime_ns,
+            expected=expected,
+            observe=promise.observe,
+            finish=promise.check,
+            exact_name=call.exact_name(call.path),
         )
     answer.headers["etag"] = etag_of(version.digest)
     answer.headers.update({} if mtime_ns is None else {"x-oc-mtime": "accepted"})
@@ -145,7 +145,7 @@ async def make_folder(call: Call) -> Response:
     if await read_body(call.request):
         raise DavError(415, "A request to make a folder can have no body.")
     await _check_storing(call)
-    await call.drive.make_folder(call.key, mtime_of(call.request))
+    await call.drive.make_folder(call.key, mtime_of(call.request), exact_name=call.exact_name(call.path))
     return Response(status_code=201)
 
 
@@ -184,6 +184,7 @@ async def carry(call: Call) -> Response:
     if lies_in(target, call.key):
         raise DavError(403, "Nothing can be copied or moved onto itself, or into itself.")
     await call.check_folder_of(target)
+    await call.check_name_forms(destination)
     await call.check_conditions()
     if found is not None:
         if not may_overwrite:
@@ -193,17 +194,17 @@ async def carry(call: Call) -> Response:
     if move:
         call.check_unlocked(call.key, changes_name=True)
     there = None if found is None or target in call.share.scratch.files else found.item
+    exact_name = call.exact_name(destination)
     if call.is_scratch:
         if not is_scratch(target):
             raise DavError(403, "A .DS_Store is not stored, and so cannot get another name.")
         call.share.scratch.keep(target, call.share.scratch.files.get(call.key, b""))
     elif is_shallow:
-        await drive.copy_empty(facts.item, target, there)
+        await drive.copy_empty(facts.item, target, there, exact_name=exact_name)
     else:
         expected = call.expected(target, found) if may_overwrite else as_seen(None)
         async with _unless_gone(call):
-            with call.share.twins.storing(call.sender, target, destination, exists=there is not None):
-                await drive.carry(facts.item, target, there, move=move, expected=expected)
+            await drive.carry(facts.item, target, there, move=move, expected=expected, exact_name=exact_name)
         call.share.scratch.files.pop(target, None)
     call.share.locks.release_inside(target)
     if move:
@@ -226,7 +227,9 @@ async def lock(call: Call) -> Response:
     elif call.facts is None:  # RFC 4918, 7.3: the name is reserved by an empty file
         try:
             with suppress(SurpriseError):
-                await call.drive.write(call.key, _nothing(), expected=as_seen(None))
+                await call.drive.write(
+                    call.key, _nothing(), expected=as_seen(None), exact_name=call.exact_name(call.path)
+                )
         except BaseException:
             locks.release(new)
             raise
