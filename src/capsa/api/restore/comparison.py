@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from capsa.api.files.sources import make_sources
 from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.deletions import find_freed, without_occupied_folders
 from capsa.api.restore.kept_folders import EnclosingFolder, KeptFolders, find_kept_folders
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.snapshots.restores import read_created_folders
@@ -29,7 +30,7 @@ from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.mounts import CACHE_TAG, Mounts
-from capsa.client.scan.walk import Skipped, find_tag, job_at, walk
+from capsa.client.scan.walk import Skipped, find_tag, job_at, shown, walk
 from capsa.core.catalog.disk_names import full_key, is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
@@ -54,6 +55,17 @@ class _Found(Struct, frozen=True):
 
     look: Look | CapsaError
     status: Status | None = None
+
+
+class Blocked(Struct, frozen=True):
+    """A file or folder of the backup that overwriting cannot restore, as when a file has replaced its folder."""
+
+    error: CapsaError
+    """Why it cannot be written."""
+    path: Path | None
+    """Its path on the disk; None if the disk cannot hold its name."""
+    is_counted: bool
+    """Whether it counts as one of the restore's files. A folder with content does not."""
 
 
 class DiskComparison:
@@ -81,8 +93,6 @@ class DiskComparison:
         """By the inode of each unchanged file that has several names, the stored file that it is."""
         self._different_inodes: dict[str, tuple[int, int]] = {}
         """The inode of each different file that has several names."""
-        self._hidden: list[str] = []
-        """The keys of the files whose folders cannot be looked into."""
         self._missing = HashSet()
         self._is_absent = False
         self._enclosing: list[EnclosingFolder] = []
@@ -95,11 +105,17 @@ class DiskComparison:
         self.different: dict[str, Path] = {}
         """The files and links that are there with other content, or cannot be read, by their keys."""
         self.obstacles = set[str]()
-        """Those of them that must be removed first: they are of another type, or hard links of another file."""
+        """The different files that must be removed first: they have another type, or the wrong hard links."""
         self.online_only = set[str]()
-        """Those of them that are cloud placeholders, or behind a stub. They are neither read nor replaced."""
+        """The different files that are cloud placeholders, or behind a stub. They are neither read nor replaced."""
         self.doubtful = set[str]()
-        """Those of them whose stored version was carried over from an earlier backup, or changed while it was read."""
+        """The different files whose stored version is from an earlier backup, or changed while it was read."""
+        self.hidden: dict[str, CapsaError] = {}
+        """For each file whose folder cannot be looked into, the reason, by the file's key."""
+        self.blocked: dict[str, Blocked] = {}
+        """The files and folders that cannot be written as the disk is now, by their keys."""
+        self.freed = set[Path]()
+        """The paths of the blocked files and folders that can be written once the extra files are deleted."""
         self.extra: list[Job] = []
         """What is there and is not restored, folders too; but nothing that the backup left out."""
         self.unlisted: dict[str, CapsaError] = {}
@@ -110,7 +126,7 @@ class DiskComparison:
     @property
     def is_hindered(self) -> bool:
         """Whether a folder could not be looked into."""
-        return bool(self._hidden or self.unlisted)
+        return bool(self.hidden or self.unlisted)
 
     def is_missing(self, key: str) -> bool:
         return self._is_absent or key in self._missing
@@ -133,15 +149,21 @@ class DiskComparison:
         elif self.is_restored_folder(str(path)):
             self.extra.append(job_at(str(path), done.key, AttributeReader()))
         with closing(self._tree):
-            async for some in abatched(self._each_file(), _TOGETHER):
+            async for some in abatched(self._each_version(), _TOGETHER):
                 for version, found in zip(some, await workers.run(Lane.SEAL, self._look_all, some), strict=True):
-                    await self._note(version, found)
+                    self._note_if_blocked(version, found)
+                    if not version.is_folder_metadata:
+                        await self._note(version, found)
+        if self.extra:
+            self.extra = await workers.run(Lane.SEAL, without_occupied_folders, self.extra)
+        if blocked := [one.path for one in self.blocked.values() if one.path]:
+            self.freed = await workers.run(Lane.SEAL, find_freed, blocked, self.extra)
         created = read_created_folders(self._connection.home.root, self._plan.record)
         self.kept = await workers.run(Lane.SEAL, find_kept_folders, self._enclosing, created)
         done.keeps_destination, done.more_open = done.key in self.kept.paths, tuple(self.kept.more_open)
         # Setting the time of an unchanged file would look like an edit of its other names, so these are removed first.
         self.obstacles.update(key for key, inode in self._different_inodes.items() if inode in self._linked)
-        done.different, done.unmatched = (*self.different, *self._hidden), self._plan.filter.unmatched
+        done.different, done.unmatched = (*self.different, *self.hidden), self._plan.filter.unmatched
         done.extra = tuple(job.path for job in self.extra if not job.folder_metadata)
 
     def _note_wanted(self, version: VersionEntry) -> None:
@@ -153,15 +175,14 @@ class DiskComparison:
             while (path := path.rpartition(os.sep)[0]) and not self.is_restored_folder(path):
                 self._wanted.add((path, True))
 
-    async def _each_file(self) -> AsyncIterator[VersionEntry]:
+    async def _each_version(self) -> AsyncIterator[VersionEntry]:
         """Yield the versions that are compared with the disk, and note the enclosing folders on the way."""
         async for version in self._order.versions(self._contents):
             if version.kind is Kind.FOLDER and self._only_encloses(version):
                 with suppress(CapsaError):  # the restore reports a name that it cannot write
                     path = str(self._tree.path_of(self._order.place(version)))
                     self._enclosing.append(EnclosingFolder(full_key(version), path, read_attributes(version)))
-            if not version.is_folder_metadata:
-                yield version
+            yield version
 
     def _only_encloses(self, folder: VersionEntry) -> bool:
         """Whether a folder is not restored for its own sake. That includes a mount point that was not entered."""
@@ -195,10 +216,23 @@ class DiskComparison:
             is_alike = False
         return Existence.SAME if is_alike else Existence.OTHER
 
+    def _note_if_blocked(self, version: VersionEntry, found: _Found) -> None:
+        error = found.look if isinstance(found.look, CapsaError) else None
+        if error is None and not (found.status and found.look is Existence.NOTHING):
+            return
+        if error is not None and (isinstance(error, OnlineOnlyError) or isinstance(error.__cause__, OSError)):
+            return  # such a file counts as different
+        path = None
+        with suppress(CapsaError):
+            path = self._tree.path_of(self._order.place(version))
+        what = "is not a folder, or is a link to one" if version.kind is Kind.FOLDER else "is a folder"
+        error = error or RefusedError(f"{shown(str(path))} {what}.")
+        self.blocked[version.key] = Blocked(error, path, is_counted=not version.is_folder_metadata)
+
     async def _note(self, version: VersionEntry, found: _Found) -> None:
         key, status = version.key, found.status
         if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
-            self._hidden.append(key)
+            self.hidden[key] = found.look
         if isinstance(found.look, OnlineOnlyError):  # a stub stands for the file, or for a bundle around it
             self.different[key] = self._tree.path_of(self._order.place(version))
             self.online_only.add(key)

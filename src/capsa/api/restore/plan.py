@@ -65,6 +65,7 @@ class RestoreArguments(ArchiveArguments, total=False):
     backup: bool
     """Store what is replaced or deleted first, which is the default."""
     dry_run: bool
+    """Change nothing, but report the files that would fail because of what is on the disk."""
     wait: bool
     """Wait for holders that are offline, and continue whenever one is back."""
     numeric_ids: bool
@@ -127,6 +128,8 @@ class RestoreSummary(Struct):
     """Whether the folder at the `path` existed already, and keeps its own owner, mode and ACLs."""
     more_open: tuple[str, ...] = ()
     """The existing folders that keep their own modes, and admit users whom they kept out in the backup."""
+    would_restore: int = 0
+    """The number of files that a dry run expects to be written. `failed` counts those that it expects to fail."""
 
     @property
     def complete(self) -> bool:
@@ -146,7 +149,7 @@ class RestorePlan(Struct):
     restores_top: bool
     """Whether an existing folder at the `path` gets the attributes of the backup."""
     merges: bool
-    """Whether the files are added to another folder than their own, whose other files stay."""
+    """Whether the restore adds its files to a folder other than their original one, and deletes nothing there."""
 
     def only_encloses(self, key: str) -> bool:
         """Whether a folder of the backup is needed only to hold restored files."""

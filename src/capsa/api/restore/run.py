@@ -13,12 +13,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.advice import Hint, at_terminal
+from capsa.advice import Hint, advise, at_terminal
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import find_place, note_place
 from capsa.api.keywords import check_keywords
-from capsa.api.restore.comparison import DiskComparison
+from capsa.api.restore.comparison import Blocked, DiskComparison
 from capsa.api.restore.places import find_key, folder_of
 from capsa.api.restore.plan import RestoreArguments, RestorePlan, RestoreSummary, plan_restore
 from capsa.api.restore.saved_files import SavedFiles
@@ -55,6 +55,7 @@ from capsa.runtime import Lane
 
 _TICK_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
+_MOVE_AWAY: Final = "Move it away, or restore to another place."
 
 
 async def restore_folder(
@@ -90,6 +91,7 @@ async def restore_folder(
     await visits.spool_in(root if target is None else Path(target))
     async with postponing_compaction(root), AsyncExitStack() as stack, AsyncExitStack() as locks:
         plan = (await read_plan())[0] if options.get("dry_run") else await visits.plan(read_plan)
+        await connection.workers.run(Lane.DISK, _check_folders_above, plan.path)
         tally = await stack.enter_async_context(RestoreTally(connection, plan, report))
         writer, names = _Writer(connection, plan, options, tally), _lock_names(root, plan)
 
@@ -106,9 +108,10 @@ async def restore_folder(
         await lock()
         with closing(OpenedFolders()) as opened:
             await writer.compare(opened, confirm)
-            if options.get("dry_run"):
-                return plan.summary
             _check_patterns(plan.summary, options)
+            if options.get("dry_run"):
+                writer.predict()
+                return plan.summary
             plan.record = replace(plan.record, created=writer.created_folders)
             await _note_begun(connection, plan)
             if plan.record.in_place:
@@ -135,6 +138,13 @@ async def dismiss_restore(connection: HomeConnection, what: str) -> list[str]:
             f"There is no unfinished restore of {key}.", at_terminal("`capsa status` lists the unfinished restores.")
         )
     return [str(one.path) for one in dismissed]
+
+
+def _check_folders_above(path: Path) -> None:
+    """Raise `CapsaError` if a file or a broken link has replaced a folder above the restored path."""
+    nearest = next(filter(os.path.lexists, path.parents), None)
+    if nearest is not None and not os.path.isdir(nearest):  # noqa: PTH112 - it never raises
+        raise CapsaError(f"{shown(str(nearest))} is not a folder.", _MOVE_AWAY)
 
 
 def _check_patterns(done: RestoreSummary, options: RestoreArguments) -> None:
@@ -219,6 +229,23 @@ class _Writer:
             if confirm is not None and not confirmed.issuperset((*done.different, *done.extra)):
                 await confirm(done)
 
+    def predict(self) -> None:
+        """For a dry run, report the files that would fail, and count those that would be written."""
+        found, done, deletes = self._found, self._done, self._options.get("delete")
+        blocked = {key: one for key, one in found.blocked.items() if not (deletes and one.path in found.freed)}
+        for key, one in blocked.items():
+            self._tally.fail(key, self._explain(key, one.error))
+        kept = {key: path for key, path in found.different.items() if not self._is_to_be_replaced(key)}
+        for key, path in kept.items():
+            refusal = RefusedError(f"{shown(str(path))} exists already, and differs from the stored file.")
+            self._tally.fail(key, self._explain(key, refusal))
+        for key, error in (found.hidden | (found.unlisted if deletes else {})).items():
+            is_closed = isinstance(error.__cause__, PermissionError)
+            hint = "Unlike a dry run, the restore opens a closed folder that belongs to you."
+            self._tally.fail(key, RefusedError(error.message, hint) if is_closed else error)
+        unwritten = sum(one.is_counted for one in blocked.values()) + len(kept) + len(found.hidden)
+        done.would_restore = done.files - done.unchanged - unwritten
+
     async def make_folders_above(self) -> None:
         """Make the missing folders around what is restored in place as they were: they may keep others out."""
         connection, options, path = self._connection, self._options, self._plan.path
@@ -235,7 +262,7 @@ class _Writer:
     async def make_way(self, opened: OpenedFolders) -> None:
         """Save what is to be replaced or deleted. Delete the extra files, and those that no rename can replace."""
         found, workers = self._found, self._connection.workers
-        replaced = {key: path for key, path in found.different.items() if self._overwrites and not self._is_spared(key)}
+        replaced = {key: path for key, path in found.different.items() if self._is_to_be_replaced(key)}
         deleted = found.extra if self._options.get("delete") else []
         for key, error in found.unlisted.items() if self._options.get("delete") else ():
             self._tally.fail(key, error)
@@ -298,6 +325,10 @@ class _Writer:
             return False
         return self._plan.filter.wants(version)
 
+    def _is_to_be_replaced(self, key: str) -> bool:
+        """Whether the options allow the restore to overwrite a file that differs."""
+        return bool(self._overwrites) and not self._is_spared(key)
+
     def _is_spared(self, key: str) -> bool:
         return key in self._found.online_only or (
             key in self._found.doubtful and not self._options.get("overwrite_all")
@@ -342,8 +373,10 @@ class _Writer:
             )
         elif isinstance(error.__cause__, PermissionError):
             hint = "Check the permissions, then run the command again."
+        elif key in self._found.blocked:
+            hint = self._advise_on_blocked(self._found.blocked[key])
         elif key not in self._found.different:
-            hint = at_terminal("Run the command again; --delete removes what is in the way.")
+            hint = "Run the command again."
         elif self._overwrites:
             if isinstance(error.__cause__, FileExistsError):
                 return _edited(self._found.different[key])
@@ -351,6 +384,16 @@ class _Writer:
         else:
             hint = at_terminal("Add --overwrite to replace it.")
         return RefusedError(error.message, hint)
+
+    def _advise_on_blocked(self, blocked: Blocked) -> Hint:
+        """Return how to free the path of a file or folder. `--delete` is recommended only if it would do so."""
+        if blocked.path is None:
+            return blocked.error.advice
+        if self._options.get("delete"):
+            return f"It was not deleted. {_MOVE_AWAY}"
+        if blocked.path in self._found.freed:
+            return advise("Add --delete to remove it, with all other files that the backup lacks.", web=_MOVE_AWAY)
+        return _MOVE_AWAY
 
 
 def _edited(path: Path) -> RefusedError:

@@ -400,7 +400,8 @@ def test_another_user_cannot_set_owners_and_gets_nothing_more_open(open_folder):
 def test_a_dry_run_counts_as_the_restore_will(ann):
     ann.backup()
     write(ann.docs, {"a": "changed", "extra": "extra"})
-    assert "0 would be restored, 2 unchanged\n" in ann.text("restore", "docs", "--in-place", "--dry-run")
+    said = ann.text("restore", "docs", "--in-place", "--dry-run", code=1)
+    assert "0 would be restored, 2 unchanged, 1 would fail\n" in said
     assert "1 would be restored, 2 unchanged, 1 deleted" in ann.text("restore", *FORCED, "--dry-run")
     assert "1 restored, 2 unchanged, 1 deleted" in ann.text("restore", *FORCED)
 

@@ -155,7 +155,9 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     paths: dict[str, object] = {name: [*map(path_as_text, getattr(done, name))] for name in ("extra", "more_open")}
     paths["path"] = path_as_text(done.path)
     screen.document({"restore": asdict(done) | snapshots | paths})
-    if not options.dry_run:
+    if options.dry_run:
+        screen.say(safe_line(f"{path_as_text(done.path)}: {_describe_prediction(done, deletes=options.delete)}"))
+    else:
         files.name_lacking()
         counts = {
             "restored": done.restored,
@@ -167,7 +169,13 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         screen.say(safe_line(f"{path_as_text(done.path)}: {listed} in {time.monotonic() - began:.1f} s"))
     if done.saved:
         screen.note(safe_line(f"The old files are stored as {done.saved}, until you remove them with 'capsa rm -r'."))
-    return Exit.DONE if options.dry_run and not done.failed else _conclude(done, screen)
+    return _conclude(done, screen)
+
+
+def _describe_prediction(plan: RestoreSummary, *, deletes: bool) -> str:
+    deleted = f", {len(plan.extra):,} deleted" if deletes and plan.extra else ""
+    failed = f", {plan.failed:,} would fail" if plan.failed else ""
+    return f"{plan.would_restore:,} would be restored, {plan.unchanged:,} unchanged{deleted}{failed}"
 
 
 async def _dismiss(options: Namespace, screen: Screen) -> Exit:
@@ -188,7 +196,7 @@ async def _write_tar(what: ArchiveArguments, options: Namespace, screen: Screen)
     if is_terminal(sys.stdout):
         raise UsageError("A tar stream is not written to a terminal.", "Redirect it to a file, or use a pipe.")
     async with at_home(options, keys=True, members=True) as connection:
-        with Progress(screen, "restore") as progress, closing(open_stdout(screen)) as out:
+        with Progress(screen, "restore") as progress, closing(open_stdout()) as out:
             files = FolderReport(screen, each=False)
 
             async def begin(plan: RestoreSummary) -> None:
@@ -284,20 +292,10 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     most = None if options.dry_run else _NAMED_MAX
     for path in map(path_as_text, plan.more_open[:most]):
         screen.warn(f"The existing folder {path} keeps its permissions, which admit more users than the backup's.")
-    if options.overwrite or options.dry_run:  # else each is reported when it fails
-        _name(
-            plan.different,
-            "to overwrite" if options.overwrite else "different (--overwrite replaces)",
-            most,
-            screen.note,
-        )
+    if options.overwrite:  # else each is reported when it fails
+        _name(plan.different, "to overwrite", most, screen.note)
     what, say = ("to delete", screen.note) if options.delete else ("extra (--delete removes)", screen.warn)
     _name([*map(path_as_text, plan.extra)], what, most, say)
-    if options.dry_run:
-        restored = plan.files - plan.unchanged - (0 if options.overwrite else len(plan.different))
-        counts = f"{restored:,} would be restored, {plan.unchanged:,} unchanged"
-        deleted = f", {len(plan.extra):,} deleted" if options.delete and plan.extra else ""
-        screen.say(safe_line(f"{path_as_text(plan.path)}: {counts}{deleted}"))
 
 
 def _name(names: Sequence[str], what: str, most: int | None, say: Callable[[str], None]) -> None:

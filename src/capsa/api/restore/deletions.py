@@ -1,0 +1,49 @@
+"""Work out what the deletion of extra files really removes, and whether that frees the path of a restored file."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from capsa.client.files.disk_paths import status_of
+from capsa.client.scan.jobs import Job
+from capsa.platform.files import open_folder
+from capsa.platform.folders import list_folder
+from capsa.platform.status import is_same_file
+
+
+def without_occupied_folders(extra: Sequence[Job]) -> list[Job]:
+    """Return the extra entries without the folders that contain anything spared, such as a target. Reads the disk."""
+    deleted = {job.path for job in extra}
+    for folder in sorted((job.path for job in extra if job.is_folder), key=len, reverse=True):  # the innermost first
+        with suppress(OSError):  # the attempt to delete the folder reports this
+            if any(f"{folder}{os.sep}{name}" not in deleted for name in _names_in(folder)):
+                deleted.remove(folder)
+    return [job for job in extra if job.path in deleted]
+
+
+def find_freed(paths: Iterable[Path], deleted: Sequence[Job]) -> set[Path]:
+    """Return the paths at which, or above which, an entry is deleted. Reads the disk, which may ignore case."""
+    spellings: dict[str, list[str]] = {}
+    for job in deleted:
+        spellings.setdefault(job.path.casefold(), []).append(job.path)
+
+    def is_deleted(path: Path) -> bool:
+        return any(_is_same_entry(path, other) for other in spellings.get(str(path).casefold(), ()))
+
+    return {path for path in paths if any(map(is_deleted, (path, *path.parents)))}
+
+
+def _names_in(folder: str) -> list[str]:
+    descriptor = open_folder(folder, follow=False, keep_access_time=True)
+    try:
+        return list(list_folder(descriptor))
+    finally:
+        os.close(descriptor)
+
+
+def _is_same_entry(path: Path, other: str) -> bool:
+    first, second = status_of(path, follow=False), status_of(other, follow=False)
+    return first is not None and second is not None and is_same_file(first, second)
