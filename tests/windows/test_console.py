@@ -10,6 +10,7 @@ from subprocess import PIPE
 
 import pytest
 
+import capsa
 from capsa.api.home.folder import SHOWN, WORDS_FILE, read_note
 from capsa.platform.windows.pipes import creator_of
 
@@ -163,3 +164,24 @@ def test_both_ends_of_a_pipe_name_the_program_that_created_it():
     assert all(creator_of(end).lower().endswith("python.exe") for end in ends)
     for end in ends:
         os.close(end)
+
+
+@pytest.mark.parametrize(("trust", "status"), [("", 7), ("1", 0)])
+def test_a_real_pipe_of_a_text_shell_is_refused_unless_it_is_trusted(tmp_path, trust, status):
+    """This Python creates the pipes, and so stands in for PowerShell."""
+    code = """
+import sys
+from capsa.faces.cli import main
+from capsa.platform import pipes
+pipes.TEXT_SHELLS = ("python",)
+sys.exit(main(sys.argv[1:]))
+"""
+    data, environment = b"a\r\n\xff\n", os.environ | {"CAPSA_TRUST_PIPES": trust}
+    capsa.create_home(home := tmp_path / "home", name="Ann", copies=0)
+    with capsa.Client(home) as client:
+        client.write("stored", data)
+    for words in (("put", "-", "--as", "piped"), ("get", "stored", "-o", "-")):
+        command = [sys.executable, "-c", code, "--home", str(home), *words]
+        done = subprocess.run(command, input=data, capture_output=True, env=environment, check=False)
+        assert done.returncode == status, done.stderr
+    assert done.stdout == (b"" if status else data)

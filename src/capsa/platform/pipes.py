@@ -11,6 +11,8 @@ from contextlib import suppress
 from pathlib import Path, PureWindowsPath
 from typing import Final
 
+TEXT_SHELLS: Final = ("powershell", "powershell_ise")
+"""The names of the Windows programs that re-encode the data in their pipes, in lower case and without `.exe`."""
 _HOPS_MAX: Final = 8
 _DESCRIPTOR: Final = re.compile(r"/(?:dev|proc/(?:self|thread-self))/fd/([0-9]{1,6})")
 
@@ -65,7 +67,7 @@ def is_text_pipe(descriptor: int) -> bool:
     """
     if sys.platform == "win32":
         with suppress(OSError):
-            return PureWindowsPath(windows.creator_of(descriptor)).stem.lower() in ("powershell", "powershell_ise")
+            return PureWindowsPath(windows.creator_of(descriptor)).stem.lower() in TEXT_SHELLS
     return False
 
 

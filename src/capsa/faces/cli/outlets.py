@@ -9,8 +9,9 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.errors import RefusedError, from_os_error
-from capsa.faces.cli.output import OutputClosedError, Screen
+from capsa.faces.cli.output import OutputClosedError
 from capsa.platform.pipes import copy_inherited, descriptor_of, is_reader_gone, is_text_pipe, open_device
 
 STDOUT: Final = 1
@@ -54,18 +55,25 @@ def is_stdout(path: str) -> bool:
     return os.path.samestat(there, ours) and not stat.S_ISCHR(there.st_mode)  # a terminal, or /dev/null
 
 
-def warn_of_text_pipe(descriptor: int, screen: Screen, alternative: str) -> None:
-    """Warn if the shell changes the data that passes through a descriptor, and recommend an `alternative` option."""
-    if is_text_pipe(descriptor):
-        screen.warn(
-            "Windows PowerShell treats piped and redirected data as text, so this data is probably damaged. "
-            f"Use {alternative}, or run the command in cmd.exe or in PowerShell 7.4 or later."
+def check_binary_pipe(descriptor: int, alternative: str) -> None:
+    """Raise `RefusedError` if the shell may change the data in a descriptor, and recommend an `alternative` option.
+
+    The user can overrule this, because a pipe does not show whether PowerShell itself or a .NET program is at its end.
+    """
+    if os.environ.get("CAPSA_TRUST_PIPES") != "1" and is_text_pipe(descriptor):
+        raise RefusedError(
+            "Windows PowerShell treats piped and redirected data as text, which would damage it.",
+            at_terminal(
+                "Use {alternative}, or run the command in cmd.exe or in PowerShell 7.4 or later. If the data is text "
+                "that may be re-encoded, or your script handles the raw bytes, first run: $env:CAPSA_TRUST_PIPES = 1",
+                alternative=alternative,
+            ),
         )
 
 
-def open_stdout(screen: Screen | None = None) -> Outlet:
-    """Open stdout for binary data, and warn if the shell would change it. Pass the `screen` that shows progress."""
-    warn_of_text_pipe(STDOUT, screen or Screen(), "-o with a path")
+def open_stdout() -> Outlet:
+    """Open stdout for binary data. Raises `RefusedError` if the shell would change that data."""
+    check_binary_pipe(STDOUT, "-o with a path")
     sys.stdout.flush()
     try:
         return Outlet(copy_inherited(STDOUT), "Stdout")

@@ -159,7 +159,7 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
         with Progress(screen, "get", stop - start) as progress:
             progress.begin(file.key or file.root.name)
             async with progress.watching(connection):
-                if (outlet := _outlet(options.output, screen)) is None:
+                if (outlet := _outlet(options.output)) is None:
                     target = await file.save(options.output, span, overwrite=options.force, progress=progress)
                 else:
                     with closing(outlet):
@@ -183,11 +183,11 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
     screen.say(f"{one_line(path_as_text(target))}: {show_size(stop - start)} in {seconds:.1f} s")
 
 
-def _outlet(output: str | None, screen: Screen) -> Outlet | None:
+def _outlet(output: str | None) -> Outlet | None:
     """Open stdout, a pipe or a device, if the output is one."""
     if output is None:
         return None
-    return open_stdout(screen) if is_stdout(output) else open_outlet(output)
+    return open_stdout() if is_stdout(output) else open_outlet(output)
 
 
 async def _look_back(

@@ -157,9 +157,9 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
         retain_slack=slack,
     )
     if STDIN in options.paths:
-        from capsa.faces.cli.outlets import warn_of_text_pipe  # here, since few puts need it
+        from capsa.faces.cli.outlets import check_binary_pipe  # here, since few puts need it
 
-        warn_of_text_pipe(0, screen, "--stdin-from")
+        check_binary_pipe(0, "--stdin-from")
     if options.watch:
         return _watch(options, _sources(options), replace(how, new_version=True), screen)
     return _put(options, _sources(options), how, mirror, screen)
