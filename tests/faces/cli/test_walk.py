@@ -438,6 +438,8 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     has(walk("ann", "kit", "-o", kit, "--format", "text", *opened)[0], "path format")
     [made] = walk("ann", "kit", *opened)
     phrase, card = walk.write("phrase", made["phrase"]), walk("ann", "card")[0]["card"]
+    walk("ann", "passphrase", "--forgotten", "--kit", kit, "--new-passphrase-file", opened[1])
+    walk("ann", "passphrase", "--phrase-file", phrase, "--new-passphrase-file", opened[1])
     everything = ("--all", "--phrase-file", phrase, *opened)
     drilled = run(walk.folder / "ann", "drill", *everything)
     assert drilled.code in (0, 4) and drilled.last["words_checked"], drilled  # 4 while copies are on their way

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from capsa.advice import Hint, advise, at_terminal
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.keystore.key_file import REWRITE_KEYSTORE
 from capsa.errors import HomeError
 
 _FILES = "files"
@@ -50,6 +51,9 @@ class Process(Struct, frozen=True):
 
 def check_files(files: HomeFiles) -> Finding:
     """Check that all files of a home are there and can be read."""
+    if list(files.missing) == ["keys/owner.json"]:
+        message = f"The keystore keys/owner.json is missing from the data directory {files.folder}."
+        return Finding(_FILES, Level.ERROR, message, REWRITE_KEYSTORE)
     if files.missing:
         return Finding(
             _FILES,
