@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -106,14 +108,25 @@ async def compact_if_due(connection: HomeConnection) -> None:
     last = int.from_bytes(notes.read(_NOTE), "big")
     if last and abs(now - last) < _PAUSE_SECONDS:
         return
-    notes.write(_NOTE, now.to_bytes(8, "big"))  # first: an attempt that fails must not be repeated every hour
+    note_attempt = partial(notes.write, _NOTE, now.to_bytes(8, "big"))
     if last:
-        await _compact(connection, puts=False, asked=False, progress=ignore_progress)
+        # An attempt that fails must not be repeated every hour. One that a restore keeps from beginning does not count.
+        await _compact(connection, puts=False, asked=False, progress=ignore_progress, on_begin=note_attempt)
+    else:
+        note_attempt()
 
 
-async def _compact(connection: HomeConnection, *, puts: bool, asked: bool, progress: Progress) -> Compaction:
+async def _compact(
+    connection: HomeConnection,
+    *,
+    puts: bool,
+    asked: bool,
+    progress: Progress,
+    on_begin: Callable[[], None] = lambda: None,
+) -> Compaction:
     done: list[Rewrite] = []
     async with snapshot_service(connection) as snapshots, compaction_turn(connection.home.root):
+        on_begin()
         first = survey = await _survey(connection, puts=puts)
         may_pack = (await ask_forms(connection.link)).for_owner
         left = _alive(first) if asked else max(_MOVED_MAX, _alive(first) // _UNASKED_SHARE)

@@ -16,11 +16,12 @@ from unittest import mock
 import pytest
 
 import capsa
-from capsa.api.copies.compaction import compact
+from capsa.api.copies.compaction import compact, compact_if_due
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.restore.run import restore_folder
 from capsa.api.restore.tar import restore_as_tar
+from capsa.api.snapshots.notes import HomeNotes, postponing_compaction
 from capsa.client.gets import target_file
 from capsa.errors import RefusedError
 from tests.core.files.sample_attributes import acl
@@ -160,3 +161,19 @@ def test_a_subfolder_with_the_name_of_the_backup_takes_precedence_in_patterns(an
     write(ann.docs, {"notes": "", "docs/extra": ""})
     done = ann.restore("docs", "--in-place", "--delete", "--yes", "--include", "docs/**")
     assert done["extra"] == [str(ann.docs / "docs/extra")]
+
+
+def test_a_weekly_compaction_stays_due_while_a_restore_postpones_it(ann):
+    notes, long_ago = HomeNotes(ann.home), (1).to_bytes(8, "big")
+    notes.write("compacted", long_ago)
+
+    async def main():
+        async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
+            async with postponing_compaction(ann.home):
+                with pytest.raises(RefusedError):
+                    await compact_if_due(connection)
+            assert notes.read("compacted") == long_ago
+            await compact_if_due(connection)
+            assert notes.read("compacted") != long_ago
+
+    asyncio.run(main())
