@@ -30,6 +30,7 @@ from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.names import as_key, nothing_under, prefix_spellings
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.restore_paths import Selection
+from capsa.core.hash_set import HashSet
 from capsa.core.ids import ClaimId
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -177,6 +178,9 @@ class _Pass:
         self._claims = set[ClaimId]()
         """The claims of snapshots that were verified."""
         self._damaged = 0
+        self._imports = bits_of(place for place, one in enumerate(needed.snapshots) if one.imported)
+        """The imported snapshots, as a bit mask like `Need.snapshots`."""
+        self._imported_keys = HashSet()
 
     async def run(self, within: Sequence[KeyRange] | None) -> CopyReport:
         needed, report = self._needed, self._report
@@ -184,6 +188,7 @@ class _Pass:
         async for batch in abatched(needs, BATCH_MAX):
             await self._verify_listed([need for need in batch if need.view])
             await self._verify_shown([(need.version, need) for need in batch if need.version and need.snapshots])
+            await self._count_imported([one.version for one in batch if one.version and one.snapshots & self._imports])
             if pages := [(need.device, need.claim, need.block) for need in batch if need.version is None]:
                 await self._verifier.verify_pages(self._metadata, pages, needed.contents.copies)
         if within is None:
@@ -212,6 +217,14 @@ class _Pass:
         known = await ask_replication(self._needed.link, (version.claim for version in versions))
         for version, found in zip(versions, await self._verifier.verify_versions(versions), strict=True):
             self._add_version(version, found, known[version.claim])
+
+    async def _count_imported(self, versions: Sequence[VersionEntry]) -> None:
+        """Count each file of an imported snapshot once, unless the catalog lists it and so has it counted."""
+        keys = {one.key for one in versions if not one.is_folder_metadata and one.key not in self._imported_keys}
+        if keys:
+            for key, view in (await self._needed.contents.look_up_all(keys)).items():
+                self._imported_keys.add(key)
+                self._report.files += not view.versions
 
     async def _verify_shown(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
         """Verify versions of snapshots. Of one that was verified already, only a claim that lacks copies is."""

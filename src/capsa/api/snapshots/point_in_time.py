@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
-from capsa.advice import at_terminal
+from capsa.advice import Advice, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import StoredFile, stored_file_of
-from capsa.api.snapshots.listing import Snapshot, allow_for_targets, find_candidates, find_unreadable
+from capsa.api.snapshots.listing import Snapshot, allow_for_targets, find_candidates, find_snapshots, find_unreadable
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import Contents
@@ -25,11 +26,11 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences, content_of
-from capsa.core.snapshots.selector import ID_SHOWN, means_now, select_snapshots, with_id
+from capsa.core.snapshots.selector import ID_SHOWN, means_now, select_snapshots, shows, with_id
 from capsa.core.text.advice import UNPLUGGED_HINT
 from capsa.core.text.quantities import join
 from capsa.core.text.times import moment
-from capsa.errors import NotFoundError, UnreachableError, UsageError
+from capsa.errors import CapsaError, NotFoundError, UnreachableError, UsageError
 
 When: TypeAlias = str | datetime | Snapshot
 """A snapshot, its name or id, or a day or time as people write them."""
@@ -81,6 +82,18 @@ async def look_back(
     on_found([Snapshot.of(one) for one in found])
     covered = tuple(sorted(one.prefix for one in found)) if all(one.prefix for one in found) else ()
     return replace(connection, view=contents, covered=covered)
+
+
+async def advise_on_imports(connection: HomeConnection, path: str) -> Advice:
+    """Say how to read a path from the newest imported snapshot that has it; return empty advice if none does."""
+    key = path.removesuffix("/")
+    with suppress(CapsaError):  # the caller is reporting another error
+        imports = [one for one in await find_snapshots(connection) if one.imported and shows(one, key)]
+        for snapshot in sorted(imports, key=lambda one: one.created, reverse=True):
+            contents = await open_snapshots(connection.link, [snapshot])
+            if not key or (await contents.look_up(key)).current or await contents.is_folder(key):
+                return at_terminal("Imported files are only in snapshots: add --at {id}.", id=snapshot.id[:ID_SHOWN])
+    return Advice()
 
 
 async def _check_readable(connection: HomeConnection, text: str) -> None:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from capsa.api.catalog.lookup import view_now
 from capsa.api.home.connection import HomeConnection
-from capsa.core.files.names import Spellings, lies_in, usual
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import NotStoredError, Spellings, lies_in, usual
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen, and_more, one_line
 
@@ -49,6 +51,19 @@ async def view_at(when: str | None, context: HomeConnection, asked: Spellings, s
     then = await look_back(context, when, asked, name_them)
     note_covered(usual(asked), then.covered, screen)
     return then
+
+
+@asynccontextmanager
+async def pointing_to_imports(when: str | None, context: HomeConnection, asked: Spellings | Cap) -> AsyncIterator[None]:
+    """Recommend `--at` in the error for a path that is not stored, if an imported snapshot has that path."""
+    try:
+        yield
+    except NotStoredError as error:
+        from capsa.api.snapshots.point_in_time import advise_on_imports  # here, since few paths are missing
+
+        if when is None and not isinstance(asked, Cap):
+            error.advice = await advise_on_imports(context, usual(asked)) or error.advice
+        raise
 
 
 def note_covered(asked: str, covered: Sequence[str], screen: Screen) -> None:

@@ -71,3 +71,20 @@ def test_the_other_commands_read_it(ann, imported):
         client.bring_back("docs", TIME)
         ann("forget", TIME)
         assert client.read("docs/thesis [1].txt") == b"thesis"
+
+
+@pytest.mark.full
+def test_commands_that_read_the_catalog_point_to_the_snapshot(ann, imported):
+    for command, code in (("ls", 0), ("ls docs/", 0), ("get docs/sub/notes", 3), ("get -r docs -o out", 3)):
+        assert f"add --at {imported['id'][:8]}" in ann.text(*command.split(), code=code)
+        ann(*command.split(), "--at", imported["id"][:8])
+    assert "--at" not in ann.text("get", "docs/missing", code=3)
+
+
+@pytest.mark.full
+def test_verify_counts_each_imported_file_once(ann):
+    assert ann("verify").last["files"] == 2
+    write(Path("old"), {"sub/notes": "other notes", "a": "also in the catalog"})
+    ann("backup", "old", "--as", "docs", "--time", "2024-04-01")
+    ann.backup()
+    assert (ann("verify").last["files"], ann("verify", "docs/sub").last["files"]) == (5, 2)

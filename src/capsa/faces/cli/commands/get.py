@@ -30,7 +30,7 @@ from capsa.faces.cli.keys.prompts import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
 from capsa.faces.cli.output import Screen, and_more, one_line, path_as_text
-from capsa.faces.cli.point_in_time import add_at, view_at
+from capsa.faces.cli.point_in_time import add_at, pointing_to_imports, view_at
 from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
@@ -147,7 +147,10 @@ def _folder_of(options: Namespace) -> Spellings | Cap:
 
 async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: ByteRange | None, screen: Screen) -> None:
     began = time.monotonic()
-    async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
+    async with (
+        at_home(options, keys=not isinstance(asked, Cap), members=True) as connection,
+        pointing_to_imports(options.at, connection, asked),
+    ):
         shown = await _look_back(options, connection, asked, screen)
         file = await find_file(shown, asked, options.version)
         if file.key is not None and options.version is None:
@@ -199,7 +202,10 @@ async def _look_back(
 
 async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen) -> Exit:
     began, target = time.monotonic(), Path(options.output or ".")
-    async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
+    async with (
+        at_home(options, keys=not isinstance(asked, Cap), members=True) as connection,
+        pointing_to_imports(options.at, connection, asked),
+    ):
         shown = await _look_back(options, connection, asked, screen)
         with Progress(screen, "get") as progress:
             report = FolderReport(screen)

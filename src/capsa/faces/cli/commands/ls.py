@@ -9,7 +9,7 @@ from capsa.api.catalog.listing import list_files, spell_prefix
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import AwayLine
 from capsa.core.files.caps import looks_like_cap, parse_cap
-from capsa.core.files.names import nothing_under, prefix_spellings, usual
+from capsa.core.files.names import Spellings, nothing_under, prefix_spellings, usual
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import MOMENT_WIDTH
@@ -86,10 +86,8 @@ async def main(options: Namespace, screen: Screen) -> None:
                 screen.result(
                     f"{show_size_of(version):>9}  {show_mtime(version):>{MOMENT_WIDTH}}  {version.key}{target}"
                 )
-        if not found and (prefix := await spell_prefix(view, asked)):
-            nothing = nothing_under(prefix)
-            context.link.gaps.explain(nothing, with_silent=False)  # every listing ends with their names
-            screen.note(f"{nothing.message} {nothing.hint}")
+        if not found:
+            await _explain_nothing(view, asked, screen, is_current=cap is None and options.at is None)
         advice = await _advise_on_copies(context) if lacking else ""
     warn_of_conflicts(screen, first_conflict, conflicts)
     if lacking:
@@ -103,6 +101,19 @@ async def _advise_on_copies(context: HomeConnection) -> str:
     from capsa.api.copies.outlook import ask_outlook  # here, since most listings lack no copies
 
     return (await ask_outlook(context)).advise_without_members().text
+
+
+async def _explain_nothing(view: HomeConnection, asked: Spellings, screen: Screen, *, is_current: bool) -> None:
+    """Say why a listing is empty. `is_current` is false for the listing of a snapshot or a cap."""
+    from capsa.api.snapshots.point_in_time import advise_on_imports
+
+    prefix = await spell_prefix(view, asked)
+    if is_current and (advice := await advise_on_imports(view, prefix)):
+        screen.note(advice.text)
+    elif prefix:
+        nothing = nothing_under(prefix)
+        view.link.gaps.explain(nothing, with_silent=False)  # every listing ends with their names
+        screen.note(f"{nothing.message} {nothing.hint}")
 
 
 async def _show_folders(context: HomeConnection, path: str, screen: Screen) -> bool:
