@@ -14,7 +14,10 @@ pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="cmd.exe refuses
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("shell", ["sh -c", "/bin/sh -ec", "bash --norc -e -c", "env A=1 nice -n 5 sh -c"])
+@pytest.mark.parametrize(
+    "shell",
+    ["sh -c", "bash -Eec", "bash -eo nounset -c", "/bin/sh -ec", "bash --norc -e -c", "env A=1 nice -n 5 sh -c"],
+)
 @pytest.mark.parametrize(("stage", "code"), [("false", 1), ("true", 0)])
 def test_a_pipeline_in_a_local_shell_has_the_status_of_a_failed_stage(shell, stage, code):
     command = f"{shell} '$0 | cat' {stage}"
@@ -50,3 +53,9 @@ def test_a_pipeline_that_cannot_be_checked_is_recognised(command, is_hidden):
 def test_a_script_for_sh_prints_the_same_with_pipefail():
     words = ["/bin/sh", "-c", r"echo 'a\tb' | cat"]
     assert subprocess.check_output(with_pipefail(words)) == subprocess.check_output(words)
+
+
+@pytest.mark.parametrize("shell", ["bash", "bash -e", "sh -o errexit"])
+def test_the_arguments_of_a_script_file_are_not_changed(shell):
+    words = [*shell.split(), "dump.sh", "-c", "a|b"]
+    assert with_pipefail(words) == words

@@ -12,14 +12,17 @@ import shlex
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import pairwise
 from typing import Final
 
 _TOKEN: Final = re.compile(r"""(?:'[^']*'|"(?:\\.|[^"\\])*+"|\\.|[^\s;&|()'"\\])++|[;&|()\n]""", re.DOTALL)
 """A word of a shell command with its quotation marks, or a character that ends a simple command."""
 _PREFIX: Final = re.compile(r"(?:.*/)?(?:env|exec|nice|ionice|nohup|time|timeout)|\w+=.*|-.*|[\d.]+[smhd]?", re.DOTALL)
 """The words before a program that leave it running on this computer and as this user."""
-_SCRIPT_OPTION: Final = re.compile(r"-[a-z]*c[a-z]*")
-"""The options of a shell among which is `-c`, so that the first operand is a script."""
+_SCRIPT_OPTION: Final = re.compile(r"-[a-zA-Z]*c[a-zA-Z]*")
+"""A group of shell options that includes `-c`, such as `-ec`. It makes the first operand a script."""
+_OPTION_WITH_VALUE: Final = re.compile(r"[-+][a-zA-Z]*[oO]|--rcfile|--init-file")
+"""The options of a shell that take the next word as their value, as in `-o errexit`."""
 _PLAIN_SHELLS: Final = ("sh", "dash", "ash")
 """The shells that may lack `pipefail`. Their scripts are run by bash."""
 _FULL_SHELLS: Final = ("bash", "zsh", "ksh", "mksh")
@@ -42,7 +45,7 @@ def with_pipefail(words: Sequence[str]) -> list[str]:
 
 
 def hides_pipeline(command: str) -> bool:
-    """Whether a command has a pipeline run without `pipefail` in spite of `in_shell`, as through ssh or docker."""
+    """Whether a command passes a pipeline to a shell in which `in_shell` cannot set `pipefail`, such as by ssh."""
     return passes_unchecked_pipeline(_with_inner_pipefail(command))
 
 
@@ -89,8 +92,9 @@ def _find_replacements(words: Sequence[str]) -> dict[int, list[str]]:
     option = next((place for place in range(shell, len(words)) if _SCRIPT_OPTION.fullmatch(words[place])), None)
     if option is None or not any(map(_has_pipe, words[option:])):
         return {}
-    if option > shell + 1 and not words[shell + 1].startswith(("-", "+")):  # the option belongs to a script file
-        return {}
+    for before, word in pairwise(words[shell:option]):
+        if not (word.startswith(("-", "+")) or _OPTION_WITH_VALUE.fullmatch(before)):
+            return {}  # the word names a script file, and the later options are that script's own
     replaced = {option: ["-o", "pipefail", words[option]]}
     is_plain = _name_of(os.path.realpath(shutil.which(words[shell]) or words[shell])) in _PLAIN_SHELLS
     if is_plain and (bash := shutil.which("bash")):
