@@ -31,14 +31,14 @@ class _Reading(Struct, frozen=True, array_like=True):
     time: float = 0
     """The Unix time at which a backup last read all its files."""
     is_announced: bool = False
-    """Whether a backup has said what it can miss there."""
+    """Whether a backup has warned that it can miss changes on this file system."""
 
 
 class Rereads:
     """The file systems without change times that one backup meets."""
 
     def __init__(self, root: Path, rule: FolderRule, scan: Scan | None, now: float) -> None:
-        """Look at the source, and at the disks within it that the `scan` has entered."""
+        """Find the file systems that are due, among that of the source and those that the `scan` has entered."""
         self._notes = HomeNotes(root)
         self._readings: dict[str, _Reading] = {}
         self.due = set[int]()
@@ -62,7 +62,7 @@ class Rereads:
         )
 
     def remember(self, *, has_announced: bool) -> None:
-        """Note that the backup has read what was due, and whether its warnings reach the owner."""
+        """Record that the due file systems were read. With `has_announced`, later backups omit the `warnings`."""
         for key, reading in self._readings.items():
             note = _Reading(reading.time, reading.is_announced or has_announced)
             self._notes.write(_note_name(key), msgspec.msgpack.encode(note))

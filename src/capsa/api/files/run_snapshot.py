@@ -115,7 +115,8 @@ class RunSnapshot:
     async def check_not_emptied(self, *, nearly: bool = True) -> None:
         """Raise `RefusedError` if the folder has lost all its files, or `nearly`, as when its disk is not mounted.
 
-        The same goes for a source that is a single file and has lost its content, and for a newly marked folder.
+        The same goes for a source that is a single file and has lost its content, and for a folder that a new
+        marker of `--exclude-if-present` excludes completely.
         """
         if self._sources.streams or self._is_meant:
             return
@@ -171,7 +172,10 @@ class RunSnapshot:
         return not (self._sources.streams or await self._count(1)) and bool(await self._count(1, with_excluded=True))
 
     async def _count(self, most: int, *, with_excluded: bool = False, with_folders: bool = True) -> int:
-        """Return how many files the folder has, up to some number; a folder that cannot be read may have so many."""
+        """Count the source's files, and stop at `most`. A source that cannot be listed counts as having `most`.
+
+        `with_excluded` ignores the exclusions, and `with_folders` counts each empty subfolder as a file.
+        """
         rules, borders = self._sources.exclusions.of(self._path), self._sources.borders
         if with_excluded:
             rules, borders = Rules(reads_ignore_files=False), replace(borders, tags=(), size_max=None)

@@ -25,7 +25,10 @@ from capsa.core.snapshots.record import SnapshotRecord
 
 
 class RestoreFilter:
-    """Call `locate` and `survey` first. A pattern that matches a folder matches all that is in it."""
+    """Decides which files the patterns of a restore select. Call `locate` and `survey` first.
+
+    A pattern that matches a folder also matches everything in that folder.
+    """
 
     def __init__(self, key: str, options: Mapping[str, Any]) -> None:
         self.key = self._origin = key
@@ -34,13 +37,13 @@ class RestoreFilter:
             for name in ("include", "exclude")
         )
         self.name = ascii((self._include, self._exclude)) if self._include or self._exclude else ""
-        """Stands for the patterns; empty without any."""
+        """A text that identifies the patterns in the record of an unfinished restore; empty without patterns."""
         self.entries = self.files = self.size = 0
         """How many entries are wanted; how many of these are not folders with files; and their bytes."""
         self.is_estimate = False
         """Whether `files` may be too high: a snapshot's record also counts folders with very long paths."""
         self._folders = set[str]()
-        """Those on the way to a wanted file: they get their times and permissions, too."""
+        """The keys of the folders above the wanted files."""
         self._unwanted_files = HashSet()
         self._starts: list[str] = []
         self._destination = Path()
@@ -98,7 +101,7 @@ class RestoreFilter:
         return bool(path) and self._including.select(path, is_folder=is_folder) and not is_excluded
 
     def notice(self, path: str, is_folder: bool) -> None:
-        """Count the patterns that match an entry of the destination as matched, even if it is spared anyway."""
+        """Record which patterns match an existing entry of the destination, so that they are not `unmatched`."""
         for rules in (self._including, self._excluding):
             if rules.notice is not None:
                 rules.notice(path, is_folder)

@@ -88,7 +88,7 @@ def is_reconciliation_due(root: Path, now: float) -> bool:
 async def snapshots_turn(
     root: Path, name: str = "lock", *, shared: bool = False, wait: bool = True
 ) -> AsyncIterator[None]:
-    """Wait until no other command of this home makes or forgets snapshots, or does what has a lock of this `name`.
+    """Wait for the data directory's lock `name`, and hold it. The default lock guards changes to snapshots.
 
     Several commands can have a `shared` lock at once. Without `wait`, a lock that is taken raises `BlockingIOError`.
     """
@@ -131,7 +131,7 @@ async def postponing_compaction(root: Path) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def compaction_turn(root: Path) -> AsyncIterator[None]:
-    """Keep restores waiting while packs are rewritten. Raises `RefusedError` if one is running, which may take days."""
+    """Keep restores waiting while packs are rewritten. Raises `RefusedError` if a restore is already running."""
     async with AsyncExitStack() as stack:
         try:
             await stack.enter_async_context(snapshots_turn(root, _PACKS_LOCK, wait=False))

@@ -44,7 +44,7 @@ class Borders(Struct, frozen=True):
     device: int | None = None
     specials: bool = False
     tags: Sequence[str] = ()
-    """Of a folder that has such a file, only that file is stored. Each is `PATH` or `PATH:FIRST BYTES`."""
+    """The marker files that exclude the other contents of their folder, each as `PATH` or `PATH:FIRST BYTES`."""
     size_max: int | None = None
     """Files with more bytes are skipped."""
     downloads: bool = False

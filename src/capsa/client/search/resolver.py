@@ -96,9 +96,9 @@ class Resolver:
         return found
 
     async def resolve_in(self, snapshot: Contents, hits: Sequence[Hit]) -> list[FoundLine]:
-        """Find out what became of up to 1,024 lines of a snapshot. The catalog need not know them, as after an import.
+        """Return the present `Fate` of up to 1,024 search hits in a snapshot.
 
-        Folders that have no entry of their own are left out.
+        The catalog need not list the files, as after an import. Folders that have no entry of their own are left out.
         """
         keys = {hit.key for hit in hits if not hit.key.endswith(SEPARATOR)}
         then, today = await snapshot.look_up_all(keys), await self._contents.look_up_all(keys)

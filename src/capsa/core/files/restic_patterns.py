@@ -58,10 +58,11 @@ class ResticPatterns:
 
 
 def with_alias(patterns: Sequence[str], alias: str, folder: str) -> list[str]:
-    """Add to each absolute pattern that matches within `alias`, another path of `folder`, its form for `folder`.
+    """Return the patterns, extended so that those written for `alias`, another path of `folder`, match in `folder`.
 
-    A pattern that excludes the alias as a whole, such as `/mnt/**`, gets none: it may only serve to keep the folder
-    from being stored twice. The patterns must be valid.
+    If `/home/ann` is an alias of `/var/home/ann`, then `/home/*/tmp` is followed by `/var/home/ann/tmp`. A pattern that
+    excludes the whole alias, such as `/mnt/**`, is not translated: it may only serve to keep the folder from being
+    stored twice. The patterns must be valid.
     """
     literal = re.sub(r"[*?\[]", r"[\g<0>]", folder.replace("\\", "\\\\")).rstrip("/")
     depth = alias.count("/")

@@ -22,7 +22,8 @@ def usual_data_folder(name: str) -> Path:
 def lasting_data_folder(name: str, mark: str) -> Path:
     """As `usual_data_folder`, but return `~/.NAME` if Windows would redirect the usual folder.
 
-    Whichever of the two folders already contains the entry `mark` is returned under every Python, the usual one first.
+    An existing folder takes precedence, so that every installation of Python finds the same data. A folder counts as
+    existing if it has an entry called `mark`. If both do, the usual folder is returned.
     """
     usual = usual_data_folder(name)
     if sys.platform == "win32" and not os.path.lexists(usual / mark):
