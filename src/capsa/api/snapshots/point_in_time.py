@@ -23,10 +23,10 @@ from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.attributes import look_alike
 from capsa.core.files.caps import looks_like_cap
-from capsa.core.files.names import Spellings, prefix_spellings, usual
+from capsa.core.files.names import Spellings, overlap, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences, content_of
-from capsa.core.snapshots.selector import ID_SHOWN, means_now, select_snapshots, shows, with_id
+from capsa.core.snapshots.selector import ID_SHOWN, means_now, select_snapshots, with_id
 from capsa.core.text.advice import UNPLUGGED_HINT
 from capsa.core.text.quantities import join
 from capsa.core.text.times import moment
@@ -88,8 +88,10 @@ async def advise_on_imports(connection: HomeConnection, path: str) -> Advice:
     """Say how to read a path from the newest imported snapshot that has it; return empty advice if none does."""
     key = path.removesuffix("/")
     with suppress(CapsaError):  # the caller is reporting another error
-        imports = [one for one in await find_snapshots(connection) if one.imported and shows(one, key)]
+        imports = [one for one in await find_snapshots(connection) if one.imported]
         for snapshot in sorted(imports, key=lambda one: one.created, reverse=True):
+            if key and not overlap(key, snapshot.prefix):
+                continue
             contents = await open_snapshots(connection.link, [snapshot])
             if not key or (await contents.look_up(key)).current or await contents.is_folder(key):
                 return at_terminal("Imported files are only in snapshots: add --at {id}.", id=snapshot.id[:ID_SHOWN])
