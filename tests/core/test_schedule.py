@@ -137,7 +137,7 @@ def test_who_asks_is_told_since_when_a_folder_was_not_stored_and_why() -> None:
     gap = describe_gap(DAILY, locked, tuesday + 3 * DAY, BERLIN)
     assert gap == "photos not backed up since Tuesday: run 'capsa unlock'"
     assert "since 20:00:" in describe_gap(DAILY, locked, tuesday + 300, BERLIN)
-    assert "2026-12-15" in describe_gap(DAILY, locked, tuesday + 9 * DAY, BERLIN)
+    assert "since 15 December:" in describe_gap(DAILY, locked, tuesday + 9 * DAY, BERLIN)
     working = FolderHistory(1.0, tuesday, 7)
     assert not is_overdue(DAILY, working, tuesday + 47 * HOUR, BERLIN)
     assert is_overdue(DAILY, working, tuesday + 48 * HOUR, BERLIN)

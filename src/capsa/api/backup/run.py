@@ -15,7 +15,7 @@ from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.progress import ProgressNotes
 from capsa.api.backup.sources import sources_of, with_unfinished_restores
 from capsa.api.backup.targets import relying_only_on, sync_targets
-from capsa.api.backup.upkeep import forget_replaced
+from capsa.api.backup.upkeep import count_small_catalog, forget_replaced
 from capsa.api.files.put_run import PutResult
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
@@ -70,6 +70,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
                 done = await _replace_lost_data(connection, order, done)
                 done = await _fill_from_folder(connection, order, done)
                 await _fail_if_borrowing(connection, done)
+                await count_small_catalog(connection)
         except CapsaError as error:
             failure = error
             raise
