@@ -295,7 +295,7 @@ def test_removed_files_make_room_on_a_full_target_only_on_request(tell):
         await fail_to_update(ann, 0, *[BIN_DAYS + 1] * 2)
         assert await ann.recovered() == finished
         [done] = await ann.sync(drop_removed=True)
-        assert done.failure == "usb is full." and "--drop-removed" in done.advice
+        assert done.failure == "usb is full." and "'capsa du'" in done.advice
         await fail_to_update(ann, BIN_DAYS + 1)
         assert await ann.recovered() == finished
         ann.pass_days(1)

@@ -96,11 +96,7 @@ CASES = [
      f"{INVITE} If fewer copies are enough, run 'capsa copies 2'."),
     (facts(count(safe=4, alone=5), status={"refusing": named("Ben")}), "risk",
      "5 of 9 files lack copies: Ben has no more space for you.",
-     "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person. To free space there, "
-     "delete large files and back up, thin out snapshots with 'capsa forget --keep-last N' (the last one that has "
-     "copies always stays), or run 'capsa compact'. Files that were replaced since that snapshot need space beside "
-     "their new versions until these have copies. The space returns after 30 days, or when they run "
-     "'capsa bin empty'; 'capsa repair' then sends the copies at once."),
+     "Ask for more space, or invite another person. 'capsa du' shows what takes the space, and how to free it."),
     (facts(count(alone=12), keepers="", alive=0), "risk", "Only on this computer: your 12 files.", FIRST_PLACE),
     (facts(count(safe=3, uncopied=1)), "risk",
      "One file is on one computer only: no copies were asked for.", "Store files with --copies 1 or more."),

@@ -17,6 +17,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.given_up import given_up_until
 from capsa.client.batches import abatched
+from capsa.client.commit.removal import Removed
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
@@ -42,6 +43,8 @@ class Deletions:
         """The path of a deleted file that is missing from every snapshot, if there is one."""
         self.notices: list[str] = []
         """A sentence for the owner about each snapshot that was made for such files."""
+        self.removed = 0
+        """How many files have left the catalog."""
         self.error: CapsaError | None = None
         """Why deleted files are still in the catalog. The run's own snapshot is right all the same."""
 
@@ -57,8 +60,8 @@ class Deletions:
         on_gone, track = self._check_shown if may_snapshot else None, partial(track_folder, connection)
         try:
             mirror = Mirror(connection.files(), self._sources, self._limit, predecessors, on_gone, track=track)
-            async for _ in mirror.carry_out(self._snapshot_if_needed):
-                pass
+            async for outcome in mirror.carry_out(self._snapshot_if_needed):
+                self.removed += isinstance(outcome, Removed) and outcome.error is None
         except CapsaError as error:
             self.error = error
 

@@ -161,6 +161,12 @@ class BackupSummary(Struct):
     """How many of those the owner has not accepted with `capsa acknowledge`. They make the exit code 1."""
     has_enough_targets: bool | None = None
     """Whether the targets that have the backup are enough; None unless targets take the place of members."""
+    local_copy: bool = True
+    """Whether the backup is meant to keep a local copy."""
+    local_copy_waits: bool = False
+    """Whether an unwanted local copy of some files stays until their other copies are verified."""
+    has_leftovers: bool = False
+    """Whether files that are `gone` from the snapshot may still be current in the catalog, as excluded files are."""
     size: int = 0
     """The bytes of all `files`, before compression and deduplication."""
 

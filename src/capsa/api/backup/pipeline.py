@@ -18,6 +18,7 @@ from capsa.api.backup.mass_changes import note_folder_change
 from capsa.api.backup.order import BackupOrder, BackupSummary, SnapshotRule
 from capsa.api.backup.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
 from capsa.api.backup.upload import store_changes
+from capsa.api.copies.local_copy import fetch_local_copy
 from capsa.api.copies.reconciliation import renew_claims
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.run_snapshot import RunSnapshot
@@ -74,6 +75,7 @@ async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: 
         tally = await ending.compare()
         if not order.dry_run:
             await ending.make_snapshot(tally)
+            await ending.fetch_local_copy()
             await ending.clean_up()
     except CapsaError as error:
         if not policy.defers_errors:
@@ -131,11 +133,21 @@ class _Ending(Struct):
         if order.rule.mirror and tally.unshown and not self.changes.sources.unfinished:
             await self.deletions.follow()
             self._note_deletions()
+        summary.has_leftovers = tally.gone > self.deletions.removed
         is_forced = order.policy.snapshot is SnapshotRule.ALWAYS or self.deletions.has_made_snapshot
         if is_forced or (self.losses.are_suspected and summary.stored) or not snapshot.is_as_before(tally):
             summary.snapshot = await snapshot.make(owns=True)
             if summary.snapshot.damaged and not summary.failed:
                 summary.failed, summary.failure = 1, DAMAGED.text
+
+    async def fetch_local_copy(self) -> None:
+        """Fetch the earlier files if the owner wants the local copy back. The backup is complete without them."""
+        summary = self.summary
+        try:
+            if await fetch_local_copy(self.connection, summary.key):
+                summary.remote = 0
+        except CapsaError as error:
+            summary.warnings += (f"The local copy of {summary.key} is not complete. {error.message} {error.hint}",)
 
     async def clean_up(self) -> None:
         """Write the scan's cache, apply the keep rules, and collect garbage."""

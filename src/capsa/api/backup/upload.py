@@ -6,16 +6,18 @@ from msgspec.structs import replace
 
 from capsa.api.backup.changes import FolderChanges, worst_copies
 from capsa.api.backup.order import BackupOrder, BackupSummary
-from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.copies.local_copy import drop_local_copy, wants_local_copy
 from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, StoredDetails
 from capsa.api.files.sources import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import note_place
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, remote_copies
+from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import PutOptions
 from capsa.client.scan.walk import PLACEHOLDER
 from capsa.core.control.commands import Route
+from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
 
@@ -28,6 +30,8 @@ async def store_changes(
     """
     rule, sources, errors = order.rule, changes.sources, list[CapsaError]()
     options = await _options_for(connection, order, changes)
+    if not options.local_copy:
+        await _make_room(connection, rule.key, changes.size or 0)
     unchanged = await changes.check_unchanged(local_copy=options.local_copy)
     summary = BackupSummary(rule.key, rule.folder, files=unchanged.files, remote=unchanged.remote, size=unchanged.size)
     summary.copies = None if order.dry_run else unchanged.copies
@@ -59,6 +63,9 @@ async def store_changes(
     placeholders = changes.findings.placeholders
     summary.placeholders, summary.not_backed_up = len(placeholders.found), tuple(sorted(placeholders.not_backed_up))
     summary.unacknowledged = len(placeholders.not_backed_up - placeholders.acknowledged)
+    if not options.local_copy:
+        is_all_here = not summary.remote and unchanged.size > PAGE_BLOCK_SIZE_MAX
+        summary.local_copy, summary.local_copy_waits = False, changes.findings.has_waiting or is_all_here
     summary.changing = tuple(sorted(changes.findings.changing))
     summary.busy, summary.failure = len(summary.changing), errors[0].message if errors else ""
     if errors and (isinstance(errors[0], NoSpaceError) or (order.policy.defers_errors and not summary.files)):
@@ -66,6 +73,15 @@ async def store_changes(
     if not order.dry_run and not rule.stdin_from:
         note_place(connection.home.root, rule.folder, rule.key)
     return summary
+
+
+async def _make_room(connection: HomeConnection, key: str, size: int) -> None:
+    """Drop a folder's unwanted local copy before `size` bytes are stored, if the disk might refuse those.
+
+    Otherwise a full disk would end the backup at its first new file, before it gets to the stored ones.
+    """
+    if (room := await ask_room(connection.link)) and room.room <= size:
+        await drop_local_copy(connection, key)
 
 
 async def _options_for(connection: HomeConnection, order: BackupOrder, changes: FolderChanges) -> PutOptions:

@@ -1,4 +1,4 @@
-"""Decide whether a backup keeps a copy of its files in this computer's store."""
+"""Decide whether a backup keeps a copy of its files in this computer's store; drop that copy, or fetch it back."""
 
 from __future__ import annotations
 
@@ -7,20 +7,35 @@ from typing import Final
 
 from blake3 import blake3
 
+from capsa.advice import at_terminal
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
 from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import BATCH_MAX
-from capsa.client.needs.offload import ask_room
+from capsa.client.needs.offload import FileOffloader, ask_room
 from capsa.client.scan.jobs import Batches, Job
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.copies.offload import TINY_SIZE_MAX
+from capsa.core.files.restore_paths import Selection
+from capsa.core.health.targets import protecting
+from capsa.core.text.quantities import show_size
+from capsa.errors import NoSpaceError
 
 _SAMPLE: Final = 64
 """The first files of a folder tell how it is kept: a run sheds all of them, or none."""
-_KEEPS, _DROPS = b"yes", b"no"
+
+# The values of a folder's note.
+_KEEPS: Final = b"yes"
+_DROPS: Final = b"no"
+"""The last backup kept no local copy, but `auto` may choose one again."""
+_DECLINED: Final = b"never"
+"""The owner has chosen to keep no local copy, and `auto` follows that choice."""
+_RETURNS: Final = b"fetch"
+"""The owner wants the local copy back, and not all of it has been fetched yet."""
 
 
 async def wants_local_copy(
@@ -28,21 +43,78 @@ async def wants_local_copy(
 ) -> bool:
     """Return the value for `PutOptions.local_copy`; the `choice` is auto, yes or no.
 
-    With `auto` it is false if a folder is kept without one already, or if its new and changed files would take over
-    half of the room on the home's disk. `size` is that of all its files, if it is known.
+    With `auto` it is false if the owner has chosen no before, if a folder is kept without a local copy already, or if
+    its new and changed files would take over half of the room on the home's disk. `size` is that of all its files, if
+    it is known.
     """
-    notes, names = HomeNotes(connection.home.root), [_note_of(key) for key in sources.keys]
-    earlier = {notes.read(name) for name in names}
+    root = connection.home.root
+    earlier = {HomeNotes(root).read(_note_of(key)) for key in sources.keys}
+    if choice == "auto" and _DECLINED in earlier:
+        return False
     wants = await _choose(connection, sources, size, earlier) if choice == "auto" else choice == "yes"
-    if earlier != {chosen := _KEEPS if wants else _DROPS}:
-        for name in names:
-            notes.write(name, chosen)
+    for key in sources.keys:
+        if choice != "auto":
+            note_choice(root, key, choice)
+        elif not (wants and _RETURNS in earlier):
+            _write_note(root, key, _KEEPS if wants else _DROPS)
     return wants
+
+
+def note_choice(root: Path, key: str, choice: str) -> None:
+    """Remember that the owner has chosen auto, yes or no for the local copy of a folder."""
+    earlier = HomeNotes(root).read(_note_of(key))
+    if choice == "no":
+        _write_note(root, key, _DECLINED)
+    elif choice == "yes":
+        _write_note(root, key, _RETURNS if earlier in (_DROPS, _DECLINED, _RETURNS) else _KEEPS)
+    elif earlier == _DECLINED:
+        _write_note(root, key, _DROPS)
 
 
 def keeps_local_copy(root: Path, key: str, choice: str) -> bool:
     """Whether the backups of a key keep a local copy with this `choice`; for `auto`, whether the last one did."""
-    return HomeNotes(root).read(_note_of(key)) != _DROPS if choice == "auto" else choice == "yes"
+    return HomeNotes(root).read(_note_of(key)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
+
+
+async def find_other_places(connection: HomeConnection) -> tuple[str, ...]:
+    """Return the names of the members, or else of the independent targets, that can replace the local copy."""
+    if (room := await ask_room(connection.link)) and room.to_targets:
+        return tuple(line.name for line in protecting(await ask_targets(connection)))
+    return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).keepers))
+
+
+async def drop_local_copy(connection: HomeConnection, key: str) -> int:
+    """Delete the local copy of a stored folder as far as its other copies are verified; return the bytes that stay."""
+    return await connection.files().shedder.shed_folder(key)
+
+
+async def fetch_local_copy(connection: HomeConnection, key: str) -> bool:
+    """Fetch the local copy of a folder if the owner has asked for it after a time without one; return whether so.
+
+    Raises `NoSpaceError` before anything is fetched if it would not fit, and the first error if a file is out of reach.
+    The next call then tries again.
+    """
+    link, home = connection.link, connection.home
+    if HomeNotes(home.root).read(_note_of(key)) != _RETURNS:
+        return False
+    contents = await connection.contents()
+    preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
+    size = sum([one.size async for one in preview.offload_under(Selection(key))])
+    if (room := await ask_room(link)) and size > room.room:
+        raise NoSpaceError(
+            f"It needs up to {show_size(size)}, but this computer has room for {show_size(room.room)}.",
+            at_terminal("To do without it, back up with --local-copy no."),
+        )
+    fetcher = FileOffloader(link, contents, home=home.node, undo=True)
+    if errors := [one.error async for one in fetcher.offload_under(Selection(key)) if one.error is not None]:
+        raise errors[0]
+    _write_note(home.root, key, _KEEPS)
+    return True
+
+
+def _write_note(root: Path, key: str, value: bytes) -> None:
+    if (notes := HomeNotes(root)).read(_note_of(key)) != value:
+        notes.write(_note_of(key), value)
 
 
 def _note_of(key: str) -> str:
@@ -56,7 +128,7 @@ async def _choose(connection: HomeConnection, sources: PutSources, size: int | N
     sample = [version for key in sources.keys for version in await _first_versions(contents, key)][:BATCH_MAX]
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
         return True
-    if room.shed:
+    if room.shed and _RETURNS not in earlier:
         # A recovery also leaves content on the target alone, which says nothing about what the owner wants.
         was_recovered = not any(earlier) and any(version.dot.device != connection.home.node for version in sample)
         if not (room.to_targets and (was_recovered or earlier == {_KEEPS})):

@@ -12,15 +12,12 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.api.copies.local_copy import find_other_places
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import read_settings
 from capsa.api.members.network import ask_balance
 from capsa.api.schedule.folders import schedule_local_copy
-from capsa.api.targets.listing import ask_targets
-from capsa.client.needs.offload import ask_room
 from capsa.core.control.targets import TargetLine
-from capsa.core.health.targets import protecting
 from capsa.core.targets.layout import FOLDER
 from capsa.errors import NotFoundError, RefusedError
 from capsa.platform.space import available_space
@@ -57,13 +54,6 @@ async def measure_local_copy(connection: HomeConnection) -> LocalCopy:
     root, balance = connection.home.root.absolute(), await ask_balance(connection)
     space = await asyncio.to_thread(available_space, root)
     return LocalCopy(os.fsencode(root).decode(errors="replace"), balance.here or 0, space.free)
-
-
-async def find_other_places(connection: HomeConnection) -> tuple[str, ...]:
-    """Return the names of the members, or else of the independent targets, that can replace the local copy."""
-    if (room := await ask_room(connection.link)) and room.to_targets:
-        return tuple(line.name for line in protecting(await ask_targets(connection)))
-    return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).keepers))
 
 
 async def switch_local_copy(connection: HomeConnection, key: str, *, keep: bool) -> None:

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
 from typing import Final, TypeAlias
+
+from msgspec.structs import replace
 
 from capsa.api.home.running_node import attempts
 from capsa.client.link import HomeLink
 from capsa.core.control import status as q
+from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.members import named_nodes
+from capsa.errors import UnknownKindError
 
 NodeStatus: TypeAlias = q.StatusReply
 NodeCare: TypeAlias = q.CareReply
@@ -28,8 +33,15 @@ async def ask_status(link: HomeLink) -> NodeStatus:
 
 
 async def ask_care(link: HomeLink) -> NodeCare:
-    """Return what the node does for the blocks that it stores."""
-    return await link.ask(q.Care(), q.CareReply)
+    """Return what the node does for the blocks that it stores.
+
+    The size of the bin includes released blocks that garbage collection has yet to move there: emptying frees those.
+    """
+    care = await link.ask(q.Care(), q.CareReply)
+    with suppress(UnknownKindError):
+        shares = (await link.ask(DescribeBin(), BinShares)).owners
+        return replace(care, binned_size=max(care.binned_size, sum(share.size for share in shares)))
+    return care
 
 
 async def ask_peers(link: HomeLink) -> Sequence[PeerLine]:

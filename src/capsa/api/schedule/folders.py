@@ -21,6 +21,7 @@ from capsa.api.backup.ownership import find_clash, taken
 from capsa.api.backup.run import back_up, update_targets_after
 from capsa.api.backup.settled import check_folder
 from capsa.api.backup.sources import check_not_excluded
+from capsa.api.copies.local_copy import note_choice
 from capsa.api.files.put import make_put_options
 from capsa.api.files.put_run import PutResult
 from capsa.api.files.sources import is_folder
@@ -180,10 +181,14 @@ async def backup(
         rule = replace(rule, forget=read_settings(root).forget)
     if is_taken(root, lock_of(key)) and not dry_run:
         on_busy(key)
+    if options.get("local_copy") == "auto" and not dry_run:
+        note_choice(root, key, "auto")
     done = await back_up(connection, replace(order, rule=rule))
     done.warnings += (*overlaps, *_warn_if_named(path, options))
     if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
+    if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
+        await choose_local_copy(connection, key, options["local_copy"])
     if order.meant and not dry_run:
         await accept_changes(connection, key)  # pins stay: an earlier change may not have been meant
     done.schedule = describe_schedule(FolderRecord.of(rule)) if is_scheduled else ""
@@ -274,6 +279,13 @@ async def continue_backup(connection: HomeConnection, folder: str | os.PathLike[
 async def schedule_local_copy(connection: HomeConnection, key: str, choice: Literal["auto", "yes", "no"]) -> None:
     """Set `local_copy` in the schedule of a key, and leave its other settings as they are."""
     await _change(connection, key, {"local_copy": choice})
+
+
+async def choose_local_copy(connection: HomeConnection, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+    """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
+    note_choice(connection.home.root, key, choice)
+    if any(rule.key == key and rule.local_copy != choice for rule in kept_rules(connection.home.root)):
+        await schedule_local_copy(connection, key, choice)
 
 
 def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule | None]:

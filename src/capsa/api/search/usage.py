@@ -115,8 +115,6 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
     )
     with suppress(UnknownKindError):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
-        # The shares include released blocks that garbage collection has yet to move to the bin. Emptying frees those.
-        found = replace(found, binned=max(found.binned, sum(share.size for share in shares)))
         for share in shares:
             if share.owner == connection.home.owner:
                 found = replace(found, removed=share.size, removed_until=moment(share.until))

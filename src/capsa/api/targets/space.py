@@ -16,7 +16,6 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from capsa.advice import Advice, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
@@ -55,11 +54,6 @@ async def choose_collection(connection: HomeConnection, target: str, *, drop_rem
             await connection.link.ask(DescribeTargetBin(target, is_probe=True), TargetBin)
             return Task.DROP_UNLISTED
     return Task.COLLECT
-
-
-def advise_emptying(name: str) -> Advice:
-    """Return how a full target is freed at once. Give this advice only while deleting from targets is allowed."""
-    return at_terminal("To free it now, run: `capsa bin empty --target={name}`", name=name)
 
 
 class _SortedClaims(Struct):

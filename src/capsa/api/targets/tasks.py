@@ -18,7 +18,7 @@ from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_
 from capsa.api.targets.inheritance import count_carried, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
-from capsa.api.targets.space import advise_emptying, choose_collection, offer_releases
+from capsa.api.targets.space import choose_collection, offer_releases
 from capsa.client.copies.targets import finish_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
@@ -225,11 +225,7 @@ async def _update(
             with suppress(NotFoundError, IntegrityError, UnreachableError):  # what is in its bin may go all the same
                 await offer_releases(connection, line.id, drop_removed=drop_removed)
             collection = await choose_collection(connection, line.id, drop_removed=drop_removed)
-            try:
-                done = await run_task(connection, collection, line.id, progress=progress)
-            except NoSpaceError as still_full:
-                still_full.advice += advise_emptying(line.name)
-                raise
+            done = await run_task(connection, collection, line.id, progress=progress)
             freed = done.freed
     except CapsaError as error:
         if not is_absence(error):

@@ -8,12 +8,14 @@ from typing import Protocol, TypeAlias
 
 from msgspec.structs import replace
 
+from capsa.client.batches import abatched
 from capsa.client.commit.recorder import Recorder
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.encode.roots import RootReader
 from capsa.client.needs.offload import FileOffloader, advice_for, ask_room
 from capsa.client.scan.jobs import Batches, Job, Progress, PutOptions, Stored, ignore_progress
 from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Route
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import TINY_SIZE_MAX, Offload, OffloadReply, OffloadStep, window_size
@@ -93,6 +95,17 @@ class Shedder:
         if await upload.claim_above(self._window):
             self._next_parts[claim] = await self._shed([claim], self._next_parts.get(claim, 0))
 
+    async def shed_folder(self, folder: str) -> int:
+        """Shed the stored files of a folder, and store nothing; return the bytes of the current ones that stay."""
+        room, contents, staying = await ask_room(self._link), await self._recorder.contents(), 0
+        self._to_targets = room is not None and room.to_targets
+        current = (view.current async for view in contents.scan_folder(folder) if view.current)
+        async for versions in abatched((one async for one in current if _is_worth_shedding(one)), BATCH_MAX):
+            keys = [one.key for one in versions if one.copies or self._to_targets]
+            gone = await self.shed_files(keys) if room else set()
+            staying += sum(one.size for one in versions if one.key not in gone)
+        return staying
+
     async def shed_files(self, keys: Sequence[str]) -> set[str]:
         """Shed all versions of these keys; return those whose current one has left."""
         if not keys:
@@ -118,6 +131,10 @@ class Shedder:
                 part, self._short = reply.part, reply if reply.short else self._short
                 self._staying.update(claims[place] for place in reply.short if self._to_targets)
         return part
+
+
+def _is_worth_shedding(version: VersionEntry) -> bool:
+    return version.packing is not None or version.size > TINY_SIZE_MAX
 
 
 def can_be_shed(stored: Stored, to_targets: bool = False) -> bool:

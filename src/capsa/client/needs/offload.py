@@ -208,6 +208,8 @@ class FileOffloader:
         versions = [version for file in files for version in file.versions]
         claims = [claim for file in files for claim in sorted(file.all_claims)]
         before = await self._find_offloaded(versions)
+        if self._undo:
+            before |= await self._find_on_targets(versions)
         if self._dry_run:
             return [self._done(file, before) for file in files]
         if self._undo:
@@ -224,9 +226,12 @@ class FileOffloader:
         left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
         offloaded = await self._find_offloaded(versions)
         outcomes, status = [], await self._link.ask(Status(), StatusReply)
+        has_only_targets = await self._has_only_targets()
         for file in files:
             if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
                 outcomes.append(self._done(file, before))
+            elif has_only_targets:
+                outcomes.append(Offloaded(file.key, error=_no_other_nodes()))
             else:
                 kept = not file.claims <= offloaded
                 outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, status, kept=kept)))
@@ -240,6 +245,16 @@ class FileOffloader:
     async def _find_offloaded(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
         found = await ask_copies(self._link, versions, home=self._home)
         return {copies.version.claim for copies in found if copies.offloaded}
+
+    async def _has_only_targets(self) -> bool:
+        """Whether targets take the place of the local copy, because the network has no other node."""
+        return (room := await ask_room(self._link)) is not None and room.to_targets
+
+    async def _find_on_targets(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
+        """Return the claims whose content has left for targets. The node does not count these as offloaded."""
+        if not await self._has_only_targets():
+            return set()
+        return {one.claim for one in versions if (room := await ask_room(self._link, [one.claim])) and room.shed}
 
     async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
         """Have the node take a step with all parts of these claims."""
@@ -268,6 +283,13 @@ async def ask_room(link: HomeLink, claims: Sequence[ClaimId] = ()) -> RoomReply 
 
 def _unknown(what: str) -> UnreachableError:
     return UnreachableError(f"Its copies are not known, so {what}.", advise("Run `capsa repair`, then try again."))
+
+
+def _no_other_nodes() -> UnreachableError:
+    return UnreachableError(
+        "Offloading needs other nodes, so nothing was deleted here.",
+        advise("To keep a backup only on your targets, run: `capsa backup FOLDER --local-copy no`"),
+    )
 
 
 def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> UnreachableError:

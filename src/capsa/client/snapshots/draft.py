@@ -42,14 +42,15 @@ _WAITING_MAX: Final = 8192
 class Revision(Struct, frozen=True):
     """How a snapshot that is written again differs from what it was."""
 
-    without: Sequence[KeyRange] = ()
+    without: KeyRanges | None = None
     """The keys that are left out."""
     moved: Mapping[Identity, VersionEntry] | None = None
     """The versions in other packs that take the places of old entries. With these, the snapshot keeps its id."""
 
     def apply(self, entries: Iterable[VersionEntry]) -> list[VersionEntry]:
         """Return what a snapshot shows in place of some entries."""
-        return [self._followed(one) for one in entries if not any(one.key in keys for keys in self.without)]
+        without = self.without
+        return [self._followed(one) for one in entries if not (without and without.within(KeyRange.only(one.key)))]
 
     def _followed(self, entry: VersionEntry) -> VersionEntry:
         """Return a version where it is stored now, with the attributes that the snapshot has for it."""

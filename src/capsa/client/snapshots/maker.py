@@ -185,7 +185,7 @@ class SnapshotService:
         showing = {one.id for one in snapshots}
         some = [one for one in found if (one.device, one.prefix) in series]
         some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
-        spared = await self._claim_anew(some, found, Revision(without=keys), showing)
+        spared = await self._claim_anew(some, found, Revision(without=KeyRanges(keys)), showing)
         await self._forgetter.tidy()
         left = await read_snapshots(self._recorder.link, await self._recorder.contents())
         if unchanged := [one for one in left if one.id in showing]:

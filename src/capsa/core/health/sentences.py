@@ -14,6 +14,7 @@ from capsa.core.control.claims import BIN_DAYS
 from capsa.core.control.status import PeerLine
 from capsa.core.copies.grades import FileCount, Grade
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation
+from capsa.core.health.space import SEE_USAGE
 from capsa.core.health.targets import Extent, Place, advise_check, advise_other_disk, name_with_times
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -289,19 +290,10 @@ class _Describer:
         return " and ".join(groups)
 
     def _advise_on_space(self) -> Hint:
-        """Say how to get space at full holders. Keep rules spare the last copied snapshot."""
+        """Say how to get space at full holders."""
         status, binned, now = self._facts.status, self._facts.binned, self._now
         days = status.shortest_bin or BIN_DAYS
-        advice = advise(
-            "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person. "
-            "To free space there, delete large files and back up, thin out snapshots with `capsa forget --keep-last N` "
-            "(the last one that has copies always stays), or run `capsa compact`. "
-            "Files that were replaced since that snapshot need space beside their new versions until these have "
-            "copies. The space returns after {days}, or when they run 'capsa bin empty'; "
-            "`capsa repair` then sends the copies at once.",
-            web="Ask for more space, or invite another person.",
-            days=count_of(days, "day"),
-        )
+        advice = "Ask for more space, or invite another person." + SEE_USAGE
         if binned is None:
             return advice
         until = moment(binned.until).astimezone(now.tzinfo) + timedelta(days=days - (status.bin_days or days))

@@ -13,6 +13,7 @@ from capsa.advice import Hint, advise, at_terminal
 from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.space import SEE_USAGE, is_out_of_space
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import moment, tell_since
@@ -198,7 +199,9 @@ def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list
 def _check_fault(line: TargetLine) -> Finding | None:
     start = _begin_advice(line)
     ask_why = advise("Run `capsa target sync` for advice.", web="Update it for advice.")
-    if line.failure:
+    if is_out_of_space(line.name, line.failure):
+        message, remedy = line.failure, "Free some space on it, or use a larger one." + SEE_USAGE
+    elif line.failure:
         message, remedy = line.failure, ask_why
     elif line.condition is Condition.EMPTIED:
         message = f"{line.name} was emptied: the backups of this computer are gone from it."

@@ -8,13 +8,13 @@ from collections.abc import Collection, Coroutine, Mapping, Set
 from contextlib import suppress
 from typing import Any, Final
 
-from capsa.advice import advise
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import Condition, DeviceMark, HeldBack, TargetAddress, TargetLine, Task
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.locations import lacked_by_all
+from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.schedule import DAY
 from capsa.core.targets.deletion import reaches_back
@@ -51,13 +51,7 @@ LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
-_FULL_HINT: Final = advise(
-    "Give it more space, or forget snapshots and run `capsa target sync`. Add --drop-removed to also give up its "
-    "copies of the files that you have removed, or renamed and changed. The space is freed after its bin's "
-    "period.",
-    web="Give it more space, or forget snapshots and run 'capsa target sync'. The space is freed after its bin's "
-    "period.",
-)
+_FULL_HINT: Final = "Free some space on it, or use a larger one." + SEE_USAGE
 
 _log = logging.getLogger(__name__)
 

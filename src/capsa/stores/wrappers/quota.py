@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from typing import Final, Protocol
 
 from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
 from capsa.core.store.free_space import Margin
 from capsa.core.text.quantities import show_size
@@ -109,7 +110,8 @@ class SpaceGuard(StoreWrapper):
         if not self._fits(size, margin):
             kept = show_size(margin.size_on(self._total))
             raise NoSpaceError(
-                f"The disk is full: capsa keeps {kept} free on the data directory's disk.", "Free some space on it."
+                f"The disk is full: capsa keeps {kept} free on the data directory's disk.",
+                "Free some space on it." + SEE_USAGE,
             )
         self._taken += size
 

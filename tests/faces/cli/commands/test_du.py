@@ -46,4 +46,5 @@ def test_emptying_the_bin_is_said_to_free_what_was_just_removed(alone: Capsa, tm
     assert alone("rm", "film")[0] == 0
     [usage] = alone("du")[1]
     assert usage["binned"] == usage["removed"] >= 300_000
+    assert alone("status")[1][0]["bin"]["bytes"] == usage["binned"]
     assert alone("bin", "empty", "--yes")[1][0]["bytes"] == usage["binned"]

@@ -151,7 +151,8 @@ def test_the_verdict_comes_first_and_then_what_to_do() -> None:
     assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:3] == [
         "degraded: The disk is full: nothing new is stored on it. Your files are safe on",
         "  other computers.",
-        "  to do      Free some disk space.",
+        "  to do      Free some disk space. 'capsa du' shows what takes the space, and",
+        "             how to free it.",
     ]
 
 
@@ -167,10 +168,10 @@ def test_a_node_on_loopback_is_not_said_to_be_reachable_from_outside(address: st
         ({"scrub_since": 0, "scrub_percent": 0}, "  checked    nothing yet"),
         ({"scrub_percent": 40}, f"  checked    40 % since {show_moment(CARED.scrub_since)}"),
         ({"scrub_damaged": 2}, f"  checked    all, done {show_moment(CARED.scrub_finished)}, 2 blocks damaged"),
-        ({"binned": 1, "binned_size": 999}, "  bin        1 block, 999 B"),
+        ({"binned": 1, "binned_size": 999}, "  bin        999 B"),
         (
             {"binned": 1, "binned_size": 999, "hindrance": "it rains"},
-            "  bin        1 block, 999 B; nothing is deleted now, because it rains",
+            "  bin        999 B; nothing is deleted now, because it rains",
         ),
         ({"hindrance": "it rains"}, "  bin        empty"),
     ],

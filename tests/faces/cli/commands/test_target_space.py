@@ -108,7 +108,7 @@ def test_dropping_keeps_what_a_state_has_listed_for_the_period_of_the_bin(ann):
 
 @pytest.mark.parametrize("local_copy", ["yes", "no"])
 def test_emptying_frees_a_full_disk_now(ann, local_copy):
-    assert "capsa bin empty --target usb" in ann.fill_disk("--local-copy", local_copy).stderr
+    assert "'capsa du'" in ann.fill_disk("--local-copy", local_copy).stderr
     emptied = ann(*EMPTY, "--yes").last
     assert emptied["bytes"] > 6 * MB and not emptied["full"]
     assert (emptied["names"], emptied["dropped_names"]) == (["docs/large"], ["docs/large"])

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from capsa.advice import advise, at_terminal
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.space import SEE_USAGE
 from capsa.core.store.free_space import Margin
 from capsa.core.text.quantities import show_size
 
@@ -53,7 +54,7 @@ def check_disk(disk: DiskFacts) -> Finding:
             Level.ERROR,
             f"The data directory's disk is {used} % full. "
             f"Nothing new is stored until more than {show_size(kept)} is free.",
-            "Free some space on it.",
+            "Free some space on it." + SEE_USAGE,
         )
     if disk.inodes and _percent(disk.inodes - disk.inodes_free, disk.inodes) >= INODES_TIGHT_PERCENT:
         return Finding(
@@ -63,7 +64,9 @@ def check_disk(disk: DiskFacts) -> Finding:
             "Remove small files from it.",
         )
     if disk.total and disk.free <= Margin.TIGHT.size_on(disk.total):
-        return Finding("disk", Level.WARNING, f"The data directory's disk is {used} % full.", "Free some space on it.")
+        return Finding(
+            "disk", Level.WARNING, f"The data directory's disk is {used} % full.", "Free some space on it." + SEE_USAGE
+        )
     if disk.file_system in NETWORK_FILE_SYSTEMS:
         return Finding(
             "disk",

@@ -12,6 +12,7 @@ from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.control.status import MISPLACED, StatusReply
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import listed
+from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of
 
@@ -253,7 +254,9 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
 
 def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding]:
     """Check all that a node says of itself and of other members, but for the copies of files."""
-    full = Finding("space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some disk space.")
+    full = Finding(
+        "space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some disk space." + SEE_USAGE
+    )
     forks = max(0, status.forks - status.joining)
     return [
         check_membership(admitted=status.admitted, refusal=refusal, left=status.left, shut_out=status.shut_out),

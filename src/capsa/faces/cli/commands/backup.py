@@ -22,6 +22,7 @@ from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
 from capsa.api.schedule.status import kept_folders
 from capsa.api.snapshots.file_warnings import DOWNLOAD_REMEDY
+from capsa.api.targets.tasks import AddedTarget
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.files.names import last_part
 from capsa.core.schedule import LOCAL_COPY
@@ -29,7 +30,7 @@ from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
-from capsa.errors import CapsaError, UsageError
+from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.faces.cli.commands.forget import add_rules, rules_of
 from capsa.faces.cli.commands.resume import node_notes, show_resumption
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
@@ -41,6 +42,7 @@ from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
 from capsa.faces.cli.reports import PutReport, warn_if_lowered
+from capsa.faces.cli.space import show_shortages, show_space_of_backup
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
@@ -143,7 +145,7 @@ def add_options(parser: ArgumentParser) -> None:
     add(
         "--local-copy",
         choices=LOCAL_COPY,
-        help="whether to keep a local copy; auto keeps one unless it would take half of the free space",
+        help="whether to keep a local copy from now on; auto keeps one unless it would take half of the free space",
     )
     add("--dry-run", action="store_true", help="show what would be stored, without storing anything")
     add("--acknowledge", action="store_true", help="allow an empty folder or a mass change")
@@ -196,6 +198,8 @@ async def _back_up_all(
         try:
             codes.append(await _back_up(connection, path, key, how, exclude_files, screen))
         except CapsaError as error:
+            if isinstance(error, NoSpaceError):
+                await show_shortages(connection, screen, is_disk_full=True)
             if len(sources) == 1:
                 raise
             if isinstance(error, ExcludedFileError) and any(name.startswith("exclude") for name in how):
@@ -254,6 +258,7 @@ async def _back_up(
     screen: Screen,
 ) -> Exit:
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
+    has_new_target = False
     warn_if_lowered(how.get("copies"), connection.facts.copy_rule, screen)
     with Progress(screen, "backup") as progress:
         files = PutReport(screen, await ask_outlook(connection), many=True, dry_run=dry_run)
@@ -273,6 +278,11 @@ async def _back_up(
             progress.begin(f"{show_size(copied := copied + size)} copied to targets")
             progress(0)
 
+        def add_target(added: AddedTarget) -> None:
+            nonlocal has_new_target
+            has_new_target = added.new
+            show_added(added, screen)
+
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
@@ -287,7 +297,7 @@ async def _back_up(
                 progress=progress,
                 begin=progress.begin,
                 on_busy=wait,
-                on_target=lambda added: show_added(added, screen),
+                on_target=add_target,
                 on_copying=copy,
                 exclude_files=exclude_files,
             )
@@ -303,8 +313,9 @@ async def _back_up(
     for line in _summary(connection, done, await ask_outlook(connection), time.monotonic() - began, dry_run=dry_run):
         screen.say(safe_line(line))
     show_updates(done.targets, [done.target], screen)
+    await show_space_of_backup(connection, done, screen, has_new_target=has_new_target)
     made, pinned, late = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned, done.late))
-    left_out = ("snapshot", "remote_copies", "has_enough_targets")
+    left_out = ("snapshot", "remote_copies", "has_enough_targets", "has_leftovers")
     facts = {name: value for name, value in asdict(done).items() if name not in left_out}
     screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned, "late": late}})
     if made:

@@ -12,6 +12,7 @@ from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
+from capsa.api.home.connection import HomeConnection
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
@@ -19,6 +20,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_key, usual
 from capsa.core.files.restore_paths import Selection
+from capsa.core.health.space import SEE_USAGE
 from capsa.core.text.quantities import count_of, join, show_seconds, show_size
 from capsa.core.text.times import (
     SECOND_WIDTH,
@@ -139,9 +141,11 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         case "list":
             await _list(options, screen)
         case _ if options.target is not None:
-            return await _empty_target(options, screen)
+            async with at_home(options, keys=True, members=True) as connection:
+                return await empty_target(connection, options.target, screen, yes=options.yes)
         case _:
-            await _empty(options, screen)
+            async with at_home(options, keys=bool(options.passphrase_file), members=True) as connection:
+                await empty_here(connection, screen, yes=options.yes)
     return None
 
 
@@ -312,21 +316,21 @@ def _keys_to_restore(options: Namespace) -> list[Spellings]:
     return [Selection.spellings(typed[0])]
 
 
-async def _empty_target(options: Namespace, screen: Screen) -> Exit | None:
-    async with at_home(options, keys=True, members=True) as connection:
-        if not options.yes:
-            planned = await empty_target_bin(connection, options.target, preview=True)
-            losses, name = paragraphs(_target_losses(planned)), safe_line(planned.name)
-            if not somebody_is_there():
-                screen.note(losses)
-            refusal = RefusedError(f"The bin of {name} was not emptied.", "Answer y at a terminal, or give --yes.")
-            question = f"{losses}\nIt cannot be undone. Empty the bin of {name}?"
-            await confirm(question, connection.workers, unasked=refusal, declined=refusal)
-        with Progress(screen, "target") as progress:
-            emptied = await empty_target_bin(connection, options.target, progress=progress)
+async def empty_target(connection: HomeConnection, target: str, screen: Screen, *, yes: bool) -> Exit | None:
+    """Say what emptying the bin of a target deletes, ask unless `yes` is given, and empty it."""
+    if not yes:
+        planned = await empty_target_bin(connection, target, preview=True)
+        losses, name = paragraphs(_target_losses(planned)), safe_line(planned.name)
+        if not somebody_is_there():
+            screen.note(losses)
+        refusal = RefusedError(f"The bin of {name} was not emptied.", "Answer y at a terminal, or give --yes.")
+        question = f"{losses}\nIt cannot be undone. Empty the bin of {name}?"
+        await confirm(question, connection.workers, unasked=refusal, declined=refusal)
+    with Progress(screen, "target") as progress:
+        emptied = await empty_target_bin(connection, target, progress=progress)
     screen.document(asdict(emptied))
     name = safe_line(emptied.name)
-    if options.yes and (sentences := _name_target_files(emptied, is_done=True)):
+    if yes and (sentences := _name_target_files(emptied, is_done=True)):
         screen.note(paragraphs(sentences))
     if emptied.bytes:
         screen.say(f"Deleted {show_size(emptied.bytes)} from {name}.")
@@ -338,7 +342,7 @@ async def _empty_target(options: Namespace, screen: Screen) -> Exit | None:
             "retention has ended."
         )
     if emptied.full:
-        screen.note(f"{name} is still full, and was not updated. Give it more space, or forget more snapshots.")
+        screen.note(f"{name} is still full, and was not updated. {SEE_USAGE}")
     return Exit.FAILED if emptied.full else None
 
 
@@ -372,14 +376,14 @@ def _name_some(paths: Sequence[str], count: int) -> str:
     return join([*map(safe_line, paths), *["others"] * (count > len(paths))])
 
 
-async def _empty(options: Namespace, screen: Screen) -> None:
-    async with at_home(options, keys=bool(options.passphrase_file), members=True) as connection:
-        targets = [line.name for line in await ask_targets(connection) if line.updated]
-        if ask := not options.yes and somebody_is_there():
-            question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
-            if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
-                raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
-        emptied = await empty_bin(connection)
+async def empty_here(connection: HomeConnection, screen: Screen, *, yes: bool) -> None:
+    """Empty this computer's bin. At a terminal, first say what that deletes and ask, unless `yes` is given."""
+    targets = [line.name for line in await ask_targets(connection) if line.updated]
+    if ask := not yes and somebody_is_there():
+        question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
+        if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
+            raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
+    emptied = await empty_bin(connection)
     screen.document(asdict(emptied) | {"loss": emptied.loss and loss_as_json(emptied.loss)})
     if not ask and emptied.blocks and (losses := _losses(emptied, targets)):
         screen.note(paragraphs(losses))

@@ -206,10 +206,10 @@ def _copies(report: StatusReport) -> str:
 
 
 def _bin(care: NodeCare) -> str:
-    if not care.binned:
+    if not care.binned_size:
         return "empty"
     held = f"; nothing is deleted now, because {care.hindrance}" if care.hindrance else ""
-    return f"{count_of(care.binned, 'block')}, {show_size(care.binned_size)}{held}"
+    return f"{show_size(care.binned_size)}{held}"
 
 
 def _way_back(days: int | None) -> str:

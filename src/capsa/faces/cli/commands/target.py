@@ -15,6 +15,7 @@ from capsa.api.keystore.unlock import only_unlocked, unlock_with
 from capsa.api.schedule.targets import stop_using_target, use_target
 from capsa.api.targets.listing import ask_targets, list_targets
 from capsa.api.targets.tasks import import_target
+from capsa.core.health.space import is_out_of_space
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import LockedError, NotFoundError
 from capsa.faces.cli.drawing.progress import Progress
@@ -23,6 +24,7 @@ from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
 from capsa.faces.cli.options import add_common, add_keys
 from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.space import show_shortages
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, service_of, show_added, show_updates
 
@@ -142,6 +144,8 @@ async def _sync(
     is_all_absent = all(one.state == "absent" for one in updates)
     wanted = [one.id for one in updates if names or is_all_absent]
     show_updates(updates, wanted, screen)
+    if any(is_out_of_space(one.name, one.failure) for one in updates):
+        await show_shortages(connection, screen)
     for update in updates:
         screen.document({"update": update})
     return Exit.FAILED if any(one.state == "failed" or (one.state == "absent" and wanted) for one in updates) else None

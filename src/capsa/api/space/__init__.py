@@ -1,0 +1,7 @@
+"""Disk space: what takes it, and how it is freed.
+
+`survey` sorts the stored versions by why they are kept, with the help of `exclusions`. `report` adds the bins, the
+local copies and other members' data, and ranks them. `reclamation` removes what the owner chooses.
+
+May use, of the packages beside it: `backup`, `copies`, `home`, `members`, `snapshots`, `targets`.
+"""

@@ -1,0 +1,106 @@
+"""Find the places that are short of space, and rank what takes it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.copies.compaction import estimate_compactable
+from capsa.api.copies.local_copy import find_other_places, keeps_local_copy
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
+from capsa.api.members.network import ask_balance
+from capsa.api.results import Balance
+from capsa.api.space.survey import SpaceSurvey, SurveyedFolder
+from capsa.api.targets.listing import ask_targets
+from capsa.client.files.blocks import unless_unreadable
+from capsa.core.control.claims import BIN_DAYS, BinShare, BinShares, DescribeBin
+from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
+from capsa.core.control.targets import TargetLine
+from capsa.core.health.space import Place, PlaceKind, Ranking, SpaceUse, Use, is_out_of_space, rank
+from capsa.core.store.free_space import Margin
+from capsa.errors import CapsaError, UnknownKindError
+from capsa.platform.space import available_space
+
+_IN_CATALOG: Final = (Use.CURRENT, Use.OLDER, Use.EXCLUDED)
+"""The versions that leave this computer when a backup drops its local copy."""
+
+
+async def rank_space(connection: HomeConnection, *, is_disk_full: bool = False) -> list[Ranking]:
+    """Return a ranking for each place that is short of space; if none is, one ranking of all that can be freed.
+
+    `is_disk_full` says that this computer has just refused some data, whatever its free space. Needs unlocked keys.
+    """
+    status, targets = await ask_status(connection.link), await ask_targets(connection)
+    full_targets = [line for line in targets if is_out_of_space(line.name, line.failure)]
+    places = [Place(PlaceKind.TARGET, (line.name,), short=True) for line in full_targets]
+    if status.refusing:
+        places.append(Place(PlaceKind.HOLDERS, tuple(one.name for one in status.refusing), short=True))
+    is_short = is_disk_full or status.full or _is_disk_tight(connection)
+    if is_short or not places:
+        places.insert(0, Place(PlaceKind.COMPUTER, short=is_short))
+    uses = [*await _find_uses(connection), *await _measure_bins(connection, full_targets)]
+    return [rank(uses, place, status.shortest_bin or BIN_DAYS) for place in places]
+
+
+async def measure_excluded(connection: HomeConnection, key: str) -> int:
+    """Return the bytes of the files that a backup excludes, but that are still stored."""
+    folder = (await SpaceSurvey.take(connection)).folders.get(key)
+    return folder.excluded_size if folder else 0
+
+
+def _is_disk_tight(connection: HomeConnection) -> bool:
+    with suppress(OSError):
+        space = available_space(connection.home.root)
+        return space.size > 0 and space.free <= Margin.TIGHT.size_on(space.size)
+    return False
+
+
+async def _find_uses(connection: HomeConnection) -> list[SpaceUse]:
+    """Return all that takes space, except for the bins of targets."""
+    balance, shares = await ask_balance(connection), tuple[BinShare, ...]()
+    with suppress(UnknownKindError):
+        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+    binned = sum(share.size for share in shares)
+    here = max(0, (balance.here or 0) - sum(share.size for share in shares if share.owner == connection.home.owner))
+    uses = [SpaceUse(Use.BIN, binned, local_size=binned), *_uses_of_members(balance)]
+    with unless_unreadable():
+        can_drop = bool(await find_other_places(connection))
+        for folder in (await SpaceSurvey.take(connection)).folders.values():
+            is_local = keeps_local_copy(connection.home.root, folder.key, "auto") or not can_drop
+            of_folder = list(_uses_of(folder, here))
+            uses += [
+                replace(one, local_size=0) if one.use in _IN_CATALOG and not is_local else one for one in of_folder
+            ]
+            if is_local and can_drop and folder.is_backup:
+                size = min(here, sum(one.size for one in of_folder if one.use in _IN_CATALOG))
+                uses.append(SpaceUse(Use.LOCAL_COPY, size, folder.key, local_size=size))
+        unused = await estimate_compactable(connection)
+        uses.append(SpaceUse(Use.PACKS, unused, local_size=min(unused, here)))
+    return uses
+
+
+def _uses_of(folder: SurveyedFolder, local_size_max: int) -> Iterator[SpaceUse]:
+    for use, group in folder.groups.items():
+        _, largest = group.largest
+        yield SpaceUse(use, group.size, folder.key, largest, min(group.size, local_size_max), folder.is_backup)
+
+
+def _uses_of_members(balance: Balance) -> Iterator[SpaceUse]:
+    names = [one.name.casefold() for one in balance.owners]
+    for one in balance.owners:
+        name = one.name if one.name and names.count(one.name.casefold()) == 1 else one.owner
+        yield SpaceUse(Use.MEMBER, one.kept_for, name, local_size=one.kept_for)
+
+
+async def _measure_bins(connection: HomeConnection, targets: Sequence[TargetLine]) -> list[SpaceUse]:
+    """Return the bins of those targets that can be read now."""
+    uses = []
+    for line in targets:
+        with suppress(CapsaError):
+            found = await connection.link.ask(DescribeTargetBin(line.id), TargetBin)
+            uses.append(SpaceUse(Use.TARGET_BIN, found.size, line.name))
+    return uses

@@ -1,0 +1,260 @@
+"""Sort the stored versions of each folder by why they are kept.
+
+This is the one place that decides what `capsa free` may remove. It never offers a version that the newest snapshot of a
+folder shows, nor the current version of a file unless the folder's backup excludes that file.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.late import find_all_late_backups
+from capsa.api.snapshots.restores import read_unfinished
+from capsa.api.space.exclusions import SourceFolder
+from capsa.client.batches import abatched
+from capsa.client.listings.pages import ListingPages
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot
+from capsa.client.needs.walk import NeededData
+from capsa.client.snapshots.earlier_versions import superseded
+from capsa.client.snapshots.series import newest_first
+from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import is_shared
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.copies.holder_status import bits_of
+from capsa.core.files.names import SEPARATOR, folders_of
+from capsa.core.hash_set import HashSet
+from capsa.core.health.space import Use
+from capsa.core.ids import NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.runs import PINNED
+from capsa.runtime import Lane
+
+
+class VersionGroup(Struct):
+    """The versions of one folder that are kept for the same reason."""
+
+    size: int = 0
+    """Their bytes. Content that another version has, too, counts only for the one that is harder to give up."""
+    largest: tuple[int, str] = (0, "")
+    """The size and the stored path of the largest version."""
+    versions: list[VersionEntry] = []
+    """The versions themselves. Current ones are not listed, because they are many."""
+    snapshots: int = 0
+    """The snapshots that show any of the `versions`, as in `Need.snapshots`."""
+
+
+class SurveyedFolder(Struct):
+    """A stored folder that has snapshots of its own, or else a top-level folder or file."""
+
+    key: str
+    groups: dict[Use, VersionGroup] = {}
+    newest: StoredSnapshot | None = None
+    """Its newest snapshot by this computer, or by one that this computer replaces."""
+    changeable: int = 0
+    """Its snapshots that may be rewritten or forgotten, as in `Need.snapshots`."""
+    source: SourceFolder | None = None
+    """The folder on the disk, if this computer has made the `newest` snapshot from one."""
+    excluded_size: int = 0
+    """The bytes of its excluded files, including those that are pinned or protected."""
+    returned: str = ""
+    """The stored path of a file that is on the disk again, but that only earlier snapshots have; empty if none is."""
+
+    @property
+    def is_backup(self) -> bool:
+        """Whether `capsa backup` has made its newest snapshot."""
+        return bool(self.newest and self.newest.run and self.newest.run.owns)
+
+    def excludes(self, version: VersionEntry) -> bool:
+        """Whether the folder's backup excludes a file."""
+        return self.source is not None and self.source.excludes(self._within(version))
+
+    def has_on_disk(self, version: VersionEntry) -> bool:
+        """Whether the folder on the disk has a file at the path of a version."""
+        return self.source is not None and self.source.has_file(self._within(version))
+
+    def _within(self, version: VersionEntry) -> str:
+        return full_key(version)[len(self.key) + 1 :]
+
+
+class _History(Struct):
+    """All that is stored under a path which has more than a current, backed-up version."""
+
+    view: KeyView
+    versions: dict[bytes, VersionEntry] = {}
+    """One version for each content, by its digest."""
+    snapshots: dict[bytes, int] = {}
+    """The snapshots that show each content, as in `Need.snapshots`."""
+
+    def add(self, version: VersionEntry, snapshots: int = 0) -> None:
+        self.versions.setdefault(version.digest, version)
+        self.snapshots[version.digest] = self.snapshots.get(version.digest, 0) | snapshots
+
+
+class SpaceSurvey:
+    """The stored folders, with their versions in groups. Begin with `take`."""
+
+    def __init__(self, connection: HomeConnection, needed: NeededData, own: Collection[NodeId]) -> None:
+        """`own` are this computer and those that it replaces."""
+        self._connection = connection
+        self._own = own
+        self._now = connection.clock.now()
+        self._pinned = bits_of(place for place, one in enumerate(needed.snapshots) if one.name == PINNED)
+        self._counted = HashSet()
+        self._histories: dict[str, _History] = {}
+        self.needed = needed
+        self.folders: dict[str, SurveyedFolder] = {}
+
+    @classmethod
+    async def take(cls, connection: HomeConnection) -> SpaceSurvey:
+        """Read the catalog and the snapshots. Needs unlocked keys, and changes nothing."""
+        needed, here = await NeededData.open(connection.link, await connection.contents()), connection.home.node
+        survey = cls(connection, needed, (await connection.roster()).predecessors(here) | {here})
+        await survey._find_series()
+        await survey._read_catalog()
+        await survey._read_snapshots()
+        await connection.workers.run(Lane.SEAL, survey._sort_histories)
+        return survey
+
+    def find_shown_only_by(self, snapshots: int) -> list[VersionEntry]:
+        """Return the versions of removed files that would be lost if some snapshots were forgotten."""
+        return [
+            history.versions[digest]
+            for history in self._histories.values()
+            for digest, showing in history.snapshots.items()
+            if not history.view.versions and not showing & ~snapshots
+        ]
+
+    async def _find_series(self) -> None:
+        home = self._connection.home
+        readable = [one for one in self.needed.snapshots if not isinstance(one, UnreadableSnapshot)]
+        spared = {one.id for one in await find_all_late_backups(self._connection, readable)}
+        spared |= {one.snapshot for one in read_unfinished(home.root)}
+        series = defaultdict[str, list[StoredSnapshot]](list)
+        for one in newest_first(one for one in readable if one.prefix and {one.maker, one.device} <= {*self._own}):
+            series[one.prefix].append(one)
+        for key, snapshots in series.items():
+            newest = snapshots[0]
+            # A partial or an interim snapshot does not take the place of the last complete one.
+            complete = next((place for place, one in enumerate(snapshots) if not (one.partial or one.interim)), 0)
+            earlier = {one.id for one in snapshots[complete + 1 :] if not one.name} - spared
+            changeable = bits_of(place for place, one in enumerate(self.needed.snapshots) if one.id in earlier)
+            folder = self.folders[key] = SurveyedFolder(key, newest=newest, changeable=changeable)
+            if newest.run and newest.run.folder and newest.maker == home.node and not newest.imported:
+                folder.source = SourceFolder.of(home.root, key, newest.run)
+
+    def _folder_of(self, key: str) -> SurveyedFolder:
+        for name in (key, *reversed(list(folders_of(key)))):
+            if name in self.folders:
+                return self.folders[name]
+        top = key.partition(SEPARATOR)[0]
+        return self.folders.setdefault(top, SurveyedFolder(top))
+
+    async def _read_catalog(self) -> None:
+        """Count the files that are simply current, and note the histories of all others."""
+        roots = [one.newest.record.listing for one in self.folders.values() if one.newest and one.source]
+        backed_up = HashSet()
+        async for version, _ in (await ListingPages.read(self.needed.link, roots)).versions():
+            backed_up.add(version.key)
+        async for view in self.needed.contents.scan_all(""):
+            if not view.versions:
+                continue
+            folder = self._folder_of(view.key)
+            if len(view.versions) == 1 and (folder.source is None or view.key in backed_up):
+                self._count(folder, Use.CURRENT, view.versions[0])
+            else:
+                self._note_history(view)
+
+    async def _read_snapshots(self) -> None:
+        """Add what the snapshots show to the histories. Content that a current file has takes no further space."""
+        shown = (
+            version.key
+            async for version, _ in self.needed.pages.versions()
+            if not version.is_folder_metadata and version.key not in self._histories
+            if version.digest not in self._counted
+        )
+        async for keys in abatched(shown, LIST_MAX):
+            for view in (await self.needed.contents.look_up_all(keys)).values():
+                self._note_history(view)
+        async for version, snapshots in self.needed.pages.versions(map(KeyRange.only, self._histories)):
+            if not version.is_folder_metadata:
+                self._histories[version.key].add(version, snapshots)
+
+    def _note_history(self, view: KeyView) -> None:
+        history = self._histories.setdefault(view.key, _History(view))
+        for version in view.versions:
+            history.add(version)
+
+    def _sort_histories(self) -> None:
+        found = defaultdict[Use, list[tuple[SurveyedFolder, VersionEntry, int]]](list)
+        for key, history in self._histories.items():
+            folder = self._folder_of(key)
+            for version, use in self._judge(folder, history):
+                found[use].append((folder, version, history.snapshots[version.digest]))
+        for use in (Use.CURRENT, Use.PINNED, Use.PROTECTED, Use.OLDER, Use.DELETED, Use.EXCLUDED):
+            for folder, version, snapshots in found[use]:
+                group = self._count(folder, use, version)
+                if use is not Use.CURRENT:
+                    group.versions.append(version)
+                    group.snapshots |= snapshots
+
+    def _judge(self, folder: SurveyedFolder, history: _History) -> Iterable[tuple[VersionEntry, Use]]:
+        """Yield each version of a path with the reason for which it is kept."""
+        view, versions = history.view, list(history.versions.values())
+        if versions and (use := self._judge_whole(folder, history)):
+            yield from ((version, use) for version in versions)
+            return
+        removable = superseded(view, {one.dot for one in view.versions if one.dot.device in self._own}, self._now)
+        # Beside a current version from another computer, this computer's version may be one side of a conflict.
+        is_own = bool(view.current and view.current.dot.device in self._own)
+        for version in versions:
+            if version.digest == view.versions[0].digest:
+                yield version, Use.CURRENT
+            elif not is_own or (version in view.versions and version not in removable):
+                yield version, Use.PROTECTED
+            else:
+                yield version, self._unless_protected(Use.OLDER, folder, history.snapshots[version.digest])
+
+    def _judge_whole(self, folder: SurveyedFolder, history: _History) -> Use | None:
+        """Return why all versions of a path are kept; None if the path has a current file that is not excluded."""
+        view, sample, snapshots = history.view, next(iter(history.versions.values())), 0
+        for some in history.snapshots.values():
+            snapshots |= some
+        last_run = folder.newest.run.lamport if folder.newest and folder.newest.run else 0
+        is_passed_over = not any(one is folder.newest for one in self.needed.select(snapshots)) and all(
+            one.dot.device in self._own and one.lamport <= last_run for one in view.versions
+        )
+        if is_passed_over and folder.excludes(sample):
+            use = Use.EXCLUDED
+            folder.excluded_size += sum(one.size for one in history.versions.values())
+        elif view.versions:
+            return None
+        elif is_passed_over and folder.has_on_disk(sample):
+            folder.returned = view.key
+            return Use.CURRENT
+        else:
+            use = Use.DELETED
+        # Removing the path from the snapshots would also remove the metadata of a folder that has taken its place.
+        if view.metadata or any(one.retain_until > self._now or is_shared(view, one) for one in view.versions):
+            return Use.PROTECTED
+        return self._unless_protected(use, folder, snapshots)
+
+    def _unless_protected(self, use: Use, folder: SurveyedFolder, snapshots: int) -> Use:
+        """Return `use`, unless a snapshot that must stay shows the version, or one that cannot be read may show it."""
+        if snapshots & self._pinned:
+            return Use.PINNED
+        is_unsure = any(one.prefix in ("", folder.key) for one in self.needed.unreadable)
+        return Use.PROTECTED if is_unsure or snapshots & ~folder.changeable else use
+
+    def _count(self, folder: SurveyedFolder, use: Use, version: VersionEntry) -> VersionGroup:
+        group = folder.groups.setdefault(use, VersionGroup())
+        if version.digest not in self._counted:
+            self._counted.add(version.digest)
+            group.size += version.size
+            group.largest = max(group.largest, (version.size, version.key))
+        return group

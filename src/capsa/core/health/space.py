@@ -1,0 +1,210 @@
+"""Rank the things that take disk space, and say which command frees each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.advice import Advice, advise, at_terminal
+from capsa.core.text.quantities import count_of, join
+
+SIZE_MIN: Final = 100_000
+"""Fewer bytes are not worth a line. Every backup leaves a few kilobytes of outdated metadata in the bin."""
+_FREEABLE_MAX: Final = 6
+_CURRENT_MAX: Final = 3
+"""Current files have a limit of their own, so that many large folders do not hide all that can be freed."""
+
+SEE_USAGE: Final = at_terminal("`capsa du` shows what takes the space, and how to free it.")
+
+
+class Use(StrEnum):
+    """Why some data takes space."""
+
+    CURRENT = "current"
+    """The current versions of files."""
+    EXCLUDED = "excluded"
+    """Files that were stored before their backup began to exclude them."""
+    DELETED = "deleted"
+    """Files that only earlier snapshots have."""
+    OLDER = "older"
+    """Earlier versions of current files."""
+    PINNED = "pinned"
+    """Files and versions that are not current, in a snapshot that is pinned because of a mass change."""
+    PROTECTED = "protected"
+    """Files and versions that are not current, but are retained, shared, or in a snapshot that must stay as it is."""
+    LOCAL_COPY = "local-copy"
+    """The copy in the data directory of a backup that also has another destination."""
+    PACKS = "packs"
+    """The unused parts of packs."""
+    BIN = "bin"
+    """The bin of this computer."""
+    TARGET_BIN = "target-bin"
+    """The bin of a target."""
+    MEMBER = "member"
+    """The copies that this computer holds for another member."""
+
+
+class PlaceKind(StrEnum):
+    """The kinds of places that can run out of space."""
+
+    COMPUTER = "computer"
+    TARGET = "target"
+    HOLDERS = "holders"
+
+
+class Place(Struct, frozen=True):
+    """A place that stores the owner's data."""
+
+    kind: PlaceKind
+    names: tuple[str, ...] = ()
+    """The name of the target, or the names of the holders; empty for this computer."""
+    short: bool = False
+    """Whether the place is short of space."""
+
+
+class SpaceUse(Struct, frozen=True):
+    """One thing that takes space."""
+
+    use: Use
+    size: int
+    """Its bytes in each copy. Files count with their size before compression."""
+    name: str = ""
+    """The stored folder, the target or the member that it belongs to."""
+    largest: str = ""
+    """The stored path of its largest file, if it consists of files."""
+    local_size: int = 0
+    """The most bytes that it takes in the data directory."""
+    is_backup: bool = False
+    """Whether it belongs to a folder that this computer backs up."""
+
+
+class SpaceItem(Struct, frozen=True):
+    """One line of a ranking."""
+
+    use: Use
+    name: str
+    """As in `SpaceUse`."""
+    size: int
+    """The most bytes that it takes in the ranking's place."""
+    description: str
+    advice: Advice
+    """How to free the space."""
+
+
+class Ranking(Struct, frozen=True):
+    """The largest things that take the space of one place."""
+
+    place: Place
+    items: tuple[SpaceItem, ...]
+    """The largest comes first."""
+    advice: Advice
+    """What else helps in this place."""
+
+    @property
+    def heading(self) -> str:
+        """The sentence that introduces the items."""
+        if not self.place.short:
+            return "This space can be freed"
+        if self.place.kind is PlaceKind.COMPUTER:
+            return "This computer is short of disk space. In capsa's data directory, these take the most"
+        verb = "has" if len(self.place.names) == 1 else "have"
+        return f"{join(self.place.names)} {verb} no more space for your files. These take the most"
+
+
+def is_out_of_space(target: str, failure: str) -> bool:
+    """Whether the update of a target failed for lack of space there. Nodes record a failure only as its message."""
+    return failure in (f"{target} is full.", f"{target} has reached its quota.")
+
+
+def rank(uses: Iterable[SpaceUse], place: Place, bin_days: int) -> Ranking:
+    """Return the largest things in a place; if it is not short of space, the largest that can be freed anywhere.
+
+    `bin_days` is the shortest time for which holders keep removed files.
+    """
+    sized = (replace(one, size=_size_in(one, place)) for one in uses)
+    large = sorted((one for one in sized if one.size >= SIZE_MIN), key=lambda one: (-one.size, one.name, one.use))
+    items = (
+        SpaceItem(one.use, one.name, one.size, _describe(one), _advise_freeing(one, place)) for one in _choose(large)
+    )
+    return Ranking(place, tuple(items), _advise_on(place, bin_days))
+
+
+def _choose(uses: Sequence[SpaceUse]) -> list[SpaceUse]:
+    """Return the first few uses. A local copy stands for the current files of its folder."""
+    copied = {one.name for one in uses if one.use is Use.LOCAL_COPY}
+    current = [one for one in uses if one.use is Use.CURRENT and one.name not in copied][:_CURRENT_MAX]
+    freeable = [one for one in uses if one.use is not Use.CURRENT][:_FREEABLE_MAX]
+    return [one for one in uses if one in current or one in freeable]
+
+
+def _size_in(one: SpaceUse, place: Place) -> int:
+    if not place.short:
+        return 0 if one.use in (Use.CURRENT, Use.MEMBER) else one.size
+    if place.kind is PlaceKind.COMPUTER:
+        return one.local_size
+    if one.use is Use.TARGET_BIN:
+        return one.size if place.kind is PlaceKind.TARGET and one.name in place.names else 0
+    return 0 if one.use in (Use.LOCAL_COPY, Use.BIN, Use.MEMBER) else one.size
+
+
+_DESCRIPTIONS: Final = {
+    Use.CURRENT: "Current files of {name}",
+    Use.EXCLUDED: "Excluded files of {name} that are still stored",
+    Use.DELETED: "Deleted files in earlier snapshots of {name}",
+    Use.OLDER: "Earlier versions in {name}",
+    Use.PINNED: "Files of {name} from before a mass change",
+    Use.PROTECTED: "Earlier files of {name} that a snapshot, a share or a retention protects",
+    Use.LOCAL_COPY: "The local copy of {name} on this computer",
+    Use.PACKS: "Unused parts of packs",
+    Use.BIN: "The bin of this computer, with removed files and outdated metadata",
+    Use.TARGET_BIN: "The bin of {name}, with removed files and outdated metadata",
+    Use.MEMBER: "The copies that this computer holds for {name}",
+}
+
+
+def _describe(one: SpaceUse) -> str:
+    """Name a thing that takes space, and its largest file."""
+    example = "" if one.largest in ("", one.name) else f" (largest: {one.largest.removeprefix(f'{one.name}/')})"
+    return _DESCRIPTIONS[one.use].format(name=one.name) + example
+
+
+def _advise_freeing(one: SpaceUse, place: Place) -> Advice:
+    """Say how to free the space that a thing takes in a place. No command that this names deletes a current file."""
+    target = place.names[0] if place.kind is PlaceKind.TARGET else None
+    match one.use:
+        case Use.EXCLUDED | Use.DELETED | Use.OLDER if place.kind is PlaceKind.HOLDERS:
+            return advise("Run: `capsa free {what} {folder} --keep-bin`", what=one.use, folder=one.name)
+        case Use.EXCLUDED | Use.DELETED | Use.OLDER | Use.LOCAL_COPY:
+            return advise(
+                "Run: `capsa free {what} {folder} --target={target}`", what=one.use, folder=one.name, target=target
+            )
+        case Use.PACKS if place.kind is PlaceKind.HOLDERS:
+            return advise("Run: `capsa compact`")
+        case Use.PACKS:
+            return advise("Run `capsa compact`, and then: `capsa bin empty --target={target}`", target=target)
+        case Use.BIN | Use.TARGET_BIN:
+            return advise("Run: `capsa bin empty --target={target}`", target=one.name or None)
+        case Use.MEMBER:
+            return advise("To move them to other members that have space, run: `capsa evict {name}`", name=one.name)
+        case Use.PINNED:
+            return advise("They can be freed once you have acknowledged the change. To see it, run: `capsa status`")
+        case Use.PROTECTED:
+            return advise("To find snapshots that you can forget, run: `capsa snapshots {folder}`", folder=one.name)
+        case Use.CURRENT if one.is_backup:
+            return advise("To store less, list files in the folder's .capsaignore, back up, and run: `capsa du`")
+        case Use.CURRENT:
+            return advise("To find files that you can remove or offload, run: `capsa ls {folder}`", folder=one.name)
+
+
+def _advise_on(place: Place, bin_days: int) -> Advice:
+    if place.kind is not PlaceKind.HOLDERS:
+        return Advice()
+    when = f"The space returns there after {count_of(bin_days, 'day')}, or when they empty their bin."
+    return when + advise(
+        "`capsa repair` then sends the missing copies. "
+        "You can also ask them for more space ('owner_limit' and 'capacity' in capsa.toml)."
+    )
