@@ -35,11 +35,14 @@ def test_an_owner_who_wants_no_remote_copies_learns_how_to_get_them(tmp_path, ca
     assert "'capsa copies 1'" in ann.stderr
     assert ann("copies", "1")[0] == 0
     ann("invite")
-    assert "capsa copies" not in ann.stderr
+    assert "'capsa copies 1'" not in ann.stderr
 
 
 @pytest.mark.full
-def test_a_node_that_listens_on_loopback_is_told_to_listen_everywhere(alone):
+def test_with_a_running_node_the_advice_depends_on_its_address(alone, monkeypatch):
     with NodeProcess.started(alone.home, "--listen", "tcp://127.0.0.1:0", "--http", "off"):
         alone("invite")
-    assert "works only on this computer" in alone.stderr and "'capsa up --listen 0.0.0.0'" in alone.stderr
+        assert "works only on this computer" in alone.stderr and "'capsa up --listen 0.0.0.0'" in alone.stderr
+        monkeypatch.setattr("capsa.api.members.network.widest_reach", lambda addresses: "local")
+        alone("invite")
+        assert "only in your local network" in alone.stderr and "'capsa up --map-port on'" in alone.stderr
