@@ -110,10 +110,3 @@ async def _first_watch(connection: HomeConnection, contents: CurrentContents) ->
         found = [Head.parse(head, connection.home.network) for head in heads]
         since = max((head.lamport for head in found if head.created < first - _FRESH_SECONDS), default=0)
     return ChangeWatch(since, since)
-
-
-async def confirm_changes(connection: HomeConnection, folder: str) -> None:
-    """Acknowledge for the one HTTP route that does not call `acknowledge` yet."""
-    from capsa.api.health.acknowledgement import acknowledge
-
-    await acknowledge(connection, folder)

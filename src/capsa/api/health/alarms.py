@@ -22,8 +22,9 @@ from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.status import TROUBLES_FILE, read_troubles, write_troubles
-from capsa.core.health.alarms import RETRY_S, Alarm, Problem, judge, unheard
+from capsa.core.health.alarms import RETRY_S, Alarm, Problem, judge, unheard, with_unknown
 from capsa.core.health.alerts import PING, Alert, alert_of, is_all_well
+from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.verdict import Verdict
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
@@ -78,6 +79,8 @@ class Alarms:
     async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
         """Note what is wrong, after the node ran for so many seconds, and run the command for what is to be told."""
         before = self._troubles
+        if verdict is not None and any(finding.name == UNREADABLE_RECORD for finding in verdict.findings):
+            seen = with_unknown(before, seen)
         self._troubles, alarms = judge(before, seen, self._clock.now(), passed_s)
         for alarm in alarms:  # one after the other, so that there is never more than one command
             if not await self._tell(alarm, verdict):

@@ -38,7 +38,7 @@ from capsa.core.snapshots.runs import RunMark
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
 from capsa.errors import CapsaError
-from capsa.stores.health_records import RecordKind, as_msgpack
+from capsa.stores.health_records import Reading, RecordKind, as_msgpack
 
 _NAMED_MAX: Final = 10
 
@@ -97,7 +97,8 @@ async def find_late_backups(
     root, here, roster = connection.home.root, connection.home.node, await connection.roster()
     if not roster.predecessors(here):
         return []
-    stored, before, late = LINEAGE.get(root) or {}, _read(root, snapshots), list[StoredSnapshot]()
+    reading, late = LINEAGE.read(root), list[StoredSnapshot]()
+    stored, before = reading.records.get("", {}), _notes_in(reading, snapshots)
     folders = {name: replace(note, late="", further_late=()) for name, note in before.items() if note.is_in_use}
     for (computer, prefix), series in _group(snapshots, roster).items():
         if computer == here:
@@ -142,7 +143,7 @@ async def find_continued(
     """Return the version vector that a run over a folder records in its snapshot."""
     roster = await connection.roster()
     series = _own_series(connection, key, snapshots, roster)
-    return marks_of(series.vector(roster, _read(connection.home.root, snapshots).get(_name_of(key))))
+    return marks_of(series.vector(roster, _notes_in(LINEAGE.read(connection.home.root), snapshots).get(_name_of(key))))
 
 
 async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
@@ -156,7 +157,7 @@ async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapsh
         return
     snapshots, roster = await find_recorded_snapshots(connection), await connection.roster()
     known = [one for one in snapshots if one.prefix == key and one.run and not one.imported]
-    folders, series = _read(root, snapshots), _Series(here, known)
+    folders, series = _notes_in(LINEAGE.read(root), snapshots), _Series(here, known)
     note = folders.get(name := _name_of(key))
     if any(one.maker == here for one in known) or (note and note.is_in_use and not is_restored):
         return
@@ -168,7 +169,7 @@ async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapsh
 async def acknowledge_late_backups(connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot]) -> None:
     """Let a folder count as continuing its late backups. Raises `CapsaError` if the disk does not take that."""
     root, roster = connection.home.root, await connection.roster()
-    folders, series = _read(root, snapshots), _own_series(connection, key, snapshots, roster)
+    folders, series = _notes_in(LINEAGE.read(root), snapshots), _own_series(connection, key, snapshots, roster)
     vector = series.vector(roster, folders.get(name := _name_of(key)))
     if late := find_late(series.backups, vector):
         _write(root, name, _note_of(merge(vector, last_runs(late))))
@@ -224,15 +225,14 @@ def _name_of(prefix: str) -> bytes:
     return blake3(prefix.encode()).digest(16)
 
 
-def _read(root: Path, snapshots: Sequence[StoredSnapshot]) -> dict[bytes, _Folder]:
+def _notes_in(reading: Reading[dict[bytes, _Folder]], snapshots: Sequence[StoredSnapshot]) -> dict[bytes, _Folder]:
     """Return the notes of all folders.
 
     Without a note, a folder continues its newest backup, which may be a late one. So in place of unreadable notes,
     the folders of the `snapshots` continue only what this computer's own backups have recorded.
     """
-    stored = LINEAGE.read(root)
-    assumed = {_name_of(one.prefix): _Folder() for one in snapshots if one.run} if stored.unreadable else {}
-    return assumed | stored.records.get("", {})
+    assumed = {_name_of(one.prefix): _Folder() for one in snapshots if one.run} if reading.unreadable else {}
+    return assumed | reading.records.get("", {})
 
 
 def _write(root: Path, name: bytes, note: _Folder) -> None:

@@ -116,6 +116,13 @@ def judge(
     return after, alarms
 
 
+def with_unknown(before: Troubles, seen: Mapping[Problem, str]) -> dict[Problem, str]:
+    """Return the problems to assume while a record is unreadable: an earlier one that it may hide is not over."""
+    recorded = (Problem.BACKUP, Problem.DRILL, Problem.CHANGES)
+    lasting = {problem: one.message for problem, one in before.items() if problem in recorded and not one.gone_s}
+    return {**lasting, **seen}
+
+
 def _is_to_be_told(problem: Problem, trouble: Trouble, now: float) -> bool:
     if trouble.told:
         return now - trouble.told >= AGAIN_S

@@ -8,7 +8,6 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.backup import mass_changes
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.desktop.backups import (
     BackupOrigin,
@@ -20,6 +19,8 @@ from capsa.api.desktop.backups import (
 )
 from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
 from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_copy
+from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.warnings import Topic
 from capsa.core.text.advice import plain_message
 from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.restorations import RestoreJob
@@ -129,7 +130,7 @@ async def choose_local_copy(call: Call, body: LocalCopyChoice) -> None:
 @routes.add("POST", f"{_BACKUPS}/meant", local=True)
 async def confirm_changes(call: Call) -> None:
     """Acknowledge that the deletions and changes so far were intended."""
-    await mass_changes.confirm_changes(await call.connection(), "")  # the page has not asked about conflicts
+    await acknowledge(await call.connection(), topics=(Topic.CHANGES,))  # the page has not asked about conflicts
 
 
 @routes.add("POST", f"{_BACKUPS}/acknowledge-lost-catalogs", local=True)
