@@ -146,6 +146,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("ls", ()),
         ("find", ("small",)),
         ("du", ()),
+        ("free", ("older", "small")),
         ("info", ("small",)),
         ("history", ("small",)),
         ("share", ("small",)),
@@ -492,6 +493,8 @@ def walk_the_targets(walk, opened):
         synced = walk("dora", "target", "sync", "--drop-removed", *opened)
         assert [line["update"]["state"] for line in synced] == ["current", "current"]
         has(walk("dora", "bin", "empty", "--target", "USB", "--yes", *opened)[-1], "bytes")
+        for words in (["--target", "USB", "--yes"], ["--keep-bin", "--dry-run"]):
+            has(walk("dora", "free", "older", "notes", *words, *opened)[0], "key versions size snapshots removed")
         walk("dora", "target", "remove", "USB", "--force")
         assert len(walk("dora", "target", "list")) == 1
         walk("new-dora", "recover", "--from", *bucket, "--phrase-file", phrase, "--no-passphrase")

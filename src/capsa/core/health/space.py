@@ -106,13 +106,16 @@ class Ranking(Struct, frozen=True):
 
     @property
     def heading(self) -> str:
-        """The sentence that introduces the items."""
+        """The sentences that introduce the items."""
         if not self.place.short:
-            return "This space can be freed"
-        if self.place.kind is PlaceKind.COMPUTER:
-            return "This computer is short of disk space. In capsa's data directory, these take the most"
-        verb = "has" if len(self.place.names) == 1 else "have"
-        return f"{join(self.place.names)} {verb} no more space for your files. These take the most"
+            return "This space can be freed:"
+        lack = "This computer is short of disk space."
+        if self.place.kind is not PlaceKind.COMPUTER:
+            verb = "has" if len(self.place.names) == 1 else "have"
+            lack = f"{join(self.place.names)} {verb} no more space for your files."
+        if not self.items:
+            return f"{lack} capsa stores little there, so other files must make room."
+        return f"{lack} Of capsa's data there, these take the most:"
 
 
 def is_out_of_space(target: str, failure: str) -> bool:

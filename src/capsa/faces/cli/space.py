@@ -25,12 +25,10 @@ def ranking_as_lines(ranking: Ranking) -> list[str]:
     """Return a ranking as a paragraph that begins with an empty line; nothing if there is nothing to say."""
     if not (ranking.items or ranking.place.short):
         return []
-    lines = ["", f"{safe_line(ranking.heading)}:"]
+    lines = ["", safe_line(ranking.heading)]
     for item in ranking.items:
         lines.append(f"{show_size(item.size):>{_SIZE_WIDTH}}  {safe_line(item.description)}")
         lines.append(f"{'':{_SIZE_WIDTH}}  {safe_line(item.advice.text)}")
-    if not ranking.items:
-        lines.append("  Nothing that capsa could free is large, so other files must make room.")
     return [*lines, safe_line(ranking.advice.text)] if ranking.advice else lines
 
 

@@ -14,7 +14,7 @@ from capsa.api.space.reclamation import Reclamation, find_folder, plan_reclamati
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.text.quantities import count_of, show_size
-from capsa.errors import CapsaError, RefusedError, UsageError
+from capsa.errors import CapsaError, NoSpaceError, RefusedError, UsageError
 from capsa.faces.cli.commands.bin import empty_here, empty_target
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
@@ -81,7 +81,11 @@ async def _free_files(connection: HomeConnection, plan: Reclamation, options: Na
         screen.result(_describe(plan, len(plan.versions)))
         return None
     await _confirm(connection, _describe(plan, _NAMED_MAX), "Move them to the bin?", options, screen)
-    staying = await reclaim(connection, plan)
+    try:
+        staying = await reclaim(connection, plan)
+    except NoSpaceError as error:
+        hint = "Recording the removal needs a few megabytes. Delete any file of that size, and repeat the command."
+        raise NoSpaceError(error.message, hint) from None
     removed = len(plan.versions) - staying
     screen.document(facts | {"removed": removed})
     screen.say(f"Moved {count_of(removed, 'version')} to the bin.")
