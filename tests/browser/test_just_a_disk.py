@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
+import capsa
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
 from tests.browser.waiting import PATIENCE_MS, see
 from tests.faces.http.websites import website
@@ -48,6 +49,38 @@ def test_a_disk_and_the_words_bring_back_a_lost_computer(tmp_path, disk, browser
     with website(user / ".capsa", HOME=str(user)) as site, browser.new_context(viewport=PHONE) as context:
         recover(open_page(context, site), disk, words)
     assert describe(documents) == before
+
+
+@pytest.mark.parametrize("restores_first", [False, True])
+def test_all_folders_come_back_before_or_after_the_replacement(tmp_path, disk, browser, monkeypatch, restores_first):
+    old, new = tmp_path / "old", tmp_path / "new"
+    monkeypatch.setenv("HOME", str(old))
+    for name in ("Documents", "Videos"):
+        (old / name).mkdir(parents=True)
+        (old / name / "file").write_text(name)
+    words = capsa.create_home(old / ".capsa", name="Ann").phrase
+    with capsa.Client(old / ".capsa") as client:
+        client.add_target(disk)
+        client.backup(old / "Documents", daily="03:00")
+        client.backup(old / "Videos")
+    new.mkdir()
+    monkeypatch.setenv("HOME", str(new))
+    capsa.recover(words, home=new / ".capsa", source=disk)
+
+    with website(new / ".capsa", HOME=str(new)) as site, browser.new_context(viewport=DESKTOP) as context:
+        page = open_page(context, site)
+        page.get_by_role("link", name="Backups", exact=True).wait_for()
+        page.evaluate("location.hash = '#/homecoming/'")
+        if restores_first:
+            press(page, "Only restore its folders …: Ann")
+            see(page, f"Videos goes to {new / 'Videos'}")
+            press(page, "Restore them")
+            expect(page.get_by_text("It is back, but is not backed up here")).to_have_count(2, timeout=PATIENCE_MS)
+            (new / "Videos" / "file").write_text("edited")
+        press(page, "This one replaces it …: Ann", "Replace it", "Restore my folders")
+        see(page, "Your folders are back.")
+    assert describe(new / "Documents") == describe(old / "Documents")
+    assert (new / "Videos" / "file").read_text() == ("edited" if restores_first else "Videos")
 
 
 def open_page(context, site):

@@ -93,9 +93,7 @@ async def find_removable(connection: HomeConnection, name: str) -> TargetLine | 
     try:
         return named_target(await ask_targets(connection), name)
     except NotFoundError:
-        left = _left_behind(connection)
-        there = (one for one in left if one.location == name.rstrip("/"))
-        if (other := find_target(left, name) or next(there, None)) is None:
+        if (other := find_target(_left_behind(connection), name) or find_left_behind(connection, name)) is None:
             raise
         return other
 
@@ -103,6 +101,11 @@ async def find_removable(connection: HomeConnection, name: str) -> TargetLine | 
 async def _forget(connection: HomeConnection, target: str) -> None:
     await store_targets(connection, forget=[target])
     await list_backups(connection)  # for `status` with locked keys
+
+
+def find_left_behind(connection: HomeConnection, location: str) -> OtherTarget | None:
+    """Return the target that a revoked computer has recorded at a location, unless it is in use again."""
+    return next((one for one in _left_behind(connection) if one.location.rstrip("/") == location.rstrip("/")), None)
 
 
 def _left_behind(connection: HomeConnection) -> list[OtherTarget]:

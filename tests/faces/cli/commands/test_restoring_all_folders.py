@@ -8,7 +8,7 @@ import pytest
 
 from capsa.api.home.settings import read_settings
 from capsa.faces.cli import main
-from capsa.faces.cli.commands import recover, resume
+from capsa.faces.cli.commands import recover, resume, target
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.removable_disks import ann
 from tests.faces.cli.commands.target_owner import files_of
@@ -55,6 +55,7 @@ def typed(ann, monkeypatch, capsys):
             patch.setattr("capsa.faces.cli.keys.prompts.ask_shown", ask)
             for name in ("is_terminal", "somebody_is_there"):
                 patch.setattr(recover, name, lambda *_: True)
+            patch.setattr(target, "is_interactive", lambda screen: True)
             for module in (recover, resume):
                 patch.setattr(module, "is_interactive", lambda screen: True)
                 patch.setattr(module, "ask_shown", ask)
@@ -147,6 +148,16 @@ def test_what_cannot_be_restored_is_named_and_stops_no_other_folder(ann, old, lo
     ann("resume", ".notes", "--restore", "--yes", code=7)
     ann("resume", ".notes", "--restore", "--yes", "--folder", new / ".notes")
     assert read(new / ".notes") == LETTER
+
+
+def test_a_person_is_asked_before_an_inherited_target_is_used(ann, old, typed):
+    typed("target", "add", second := ann.disk("second"))
+    ann("target", "sync")
+    ann.recover(ann.usb, "--replaces", "Ann")
+    before = files_of(second)
+    assert f"recorded the target {second}." in typed("target", "add", second, code=7)
+    assert files_of(second) == before
+    typed("target", "add", second, answer="y")
 
 
 def test_two_backups_of_one_path_are_not_mixed(ann, old, log_in):

@@ -12,16 +12,17 @@ from capsa.api.backup.targets import sync_targets
 from capsa.api.health.backups import targets_left_behind
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
-from capsa.api.schedule.targets import stop_using_target, use_target
+from capsa.api.schedule.targets import find_left_behind, stop_using_target, use_target
 from capsa.api.targets.listing import ask_targets, list_targets
 from capsa.api.targets.tasks import import_target
 from capsa.core.health.space import is_out_of_space
 from capsa.core.text.quantities import count_of, show_size
-from capsa.errors import LockedError, NotFoundError
+from capsa.errors import LockedError, NotFoundError, RefusedError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
+from capsa.faces.cli.keys.prompts import ask_whether, is_interactive
 from capsa.faces.cli.options import add_common, add_keys
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.space import show_shortages
@@ -82,6 +83,7 @@ def _add_add(parser: ArgumentParser) -> None:
         "--name", default="", metavar="NAME", help="a name for the target (default: the name of its folder)"
     )
     parser.add_argument("--bin-days", metavar="N", help="days for which a new target keeps removed files (default: 30)")
+    parser.add_argument("--yes", action="store_true", help="do not ask before using the target of a lost computer")
     add_keys(parser)
 
 
@@ -112,6 +114,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     async with at_home(options, keys=needs_keys, members=options.action in ("add", "sync")) as connection:
         if options.action == "add":
             days = None if options.bin_days is None else whole_number(options.bin_days, "--bin-days")
+            await _confirm_inherited(connection, options, screen)
             added = await use_target(connection, options.place, service_of(options), name=options.name, bin_days=days)
             show_added(added, screen)
             return await _sync(connection, [added.target.id], screen)
@@ -125,6 +128,16 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         else:
             return await _import(connection, options, screen)
     return None
+
+
+async def _confirm_inherited(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+    """Ask a person before using a location that capsa has suggested from a revoked computer's record."""
+    if options.yes or not is_interactive(screen) or not (target := find_left_behind(connection, options.place)):
+        return
+    location = f"{options.place} at {options.endpoint}" if options.endpoint else options.place
+    question = f"{target.computer} recorded the target {location}. Is it yours, and should backups go there? [y/N] "
+    if not await ask_whether(safe_line(question), connection.workers, instead="Give --yes."):
+        raise RefusedError("The target was not added.")
 
 
 async def _with_open_keys(connection: HomeConnection) -> HomeConnection:

@@ -20,6 +20,7 @@ const OFFER_EVERY_MS = 15000;
 const BEGUN = "homecoming"; // in the browser's storage, from "I lost my computer" until the person is done
 
 const changed = () => dispatchEvent(new Event("capsa:changed"));
+const isUnreplaced = (state) => state === "elsewhere" || state === "stopped";
 const isActive = (job) => job?.state === "waiting" || job?.state === "running";
 
 // Whether this computer's recovery is unfinished: no computer is replaced yet, or folders wait to be restored.
@@ -36,7 +37,7 @@ export function showOffer(place) {
     const left = backups.filter(({ state }) => state === "paused" || state === "stopped");
     const text = location.hash.startsWith("#/homecoming") ? ""
       : left.length ? `${left.length === 1 ? `The folder ${left[0].key} is` : `${count(left.length, "folder")} are`} not back on this computer yet.`
-      : localStorage.getItem(BEGUN) ? "You have not said yet which computer was lost." : "";
+      : localStorage.getItem(BEGUN) || backups.some(({ restored, schedule }) => restored && schedule) ? "You have not said yet which computer was lost." : "";
     if (text !== shown) place.replaceChildren(...(text ? [h("div", { class: "sheet actions" }, text, h("a", { class: "button primary", href: "#/homecoming/" }, "Restore my folders …"))] : []));
     shown = text;
   }
@@ -66,16 +67,17 @@ export async function show(_place, main) {
     const left = own.filter((folder) => folder.state === "paused" || isActive(jobs.get(folder.key)));
     // A folder without a schedule is listed no longer once it is back.
     const unscheduled = restorations.filter((job) => job.progress && !isActive(job) && !backups.folders.some(({ key }) => key === job.key));
+    const onlyRestored = backups.folders.filter(({ key, state }) => isUnreplaced(state) && jobs.has(key) && !own.some((one) => one.key === key));
     const replaced = before.length > 0 || !others.length;
     if (replaced) localStorage.removeItem(BEGUN);
     computers.fill(replaced, h("p", {}, before.length ? `This computer replaces ${before.join(" and ")}.`
       : others.length ? "This computer takes its place: it looks after its files, and takes over its backups." : "No computer of yours is left to replace."),
-      h("ul", { class: "items" }, others.map((one) => computerRow(one, backups.folders.filter(({ device }) => device === one.node), me.leads, again))));
+      h("ul", { class: "items" }, others.map((one) => computerRow(one, backups.folders.filter(({ device }) => device === one.node), me.leads, again, act))));
     const ready = left.filter((folder) => !folder.refusal && !isActive(jobs.get(folder.key)));
     folders.fill(replaced && !left.length,
       h("p", {}, left.length ? "Each comes back as it was at its last whole backup, and is then backed up as before. No file on this computer is overwritten."
-        : [...own, ...unscheduled].some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length || unscheduled.length ? "Your folders are back." : replaced ? "No folder is waiting to be restored. Everything that you have stored is under Files." : "They appear here next."),
-      h("ul", { class: "items" }, own.map(folderRow), unscheduled.map(unscheduledRow)),
+        : [...own, ...unscheduled].some(({ key }) => jobs.get(key)?.problem) ? "Your folders are back, except as noted below." : own.length || unscheduled.length ? "Your folders are back." : replaced ? "No folder is waiting to be restored. Everything that you have stored is under Files." : onlyRestored.length ? "They are backed up from here only after you have replaced their computer." : "They appear here next."),
+      h("ul", { class: "items" }, [...own, ...onlyRestored].map(folderRow), unscheduled.map(unscheduledRow)),
       ready.length > 0 && h("p", {}, button("Restore my folders", () => act(ready, "/restorations", { wait: true }), { look: "primary", picture: "download" })),
       here && !here.unattended && own.length > left.length && h("p", { class: "actions" },
         "A backup needs your keys, and they lock again soon.", button("Let capsa unlock them …", () => allowUnattended().then(again, notifyProblem), { picture: "lock" })),
@@ -97,14 +99,15 @@ export async function show(_place, main) {
     const lines = [
       h("p", {}, h("strong", {}, folder.key), " → ", h("span", { class: "mono" }, job?.progress?.folder || folder.target)),
       h("p", { class: "quiet" }, `${count(folder.files, "file")}, ${size(folder.size)}`, folder.last && `, as on ${dayAndTime(folder.last)}`),
-      folder.warning ? [h("p", { class: "bad", role: "alert" }, folder.warning)] : [],
-      (job?.notes ?? []).filter((note) => note !== folder.warning).map((note) => h("p", { class: "note" }, note)),
+      folder.warning && !job?.notes.length ? [h("p", { class: "bad", role: "alert" }, folder.warning)] : [],
+      (job?.notes ?? []).map((note) => h("p", { class: "note" }, note)),
     ].flat();
     if (job?.waiting_for.length) return h("li", {}, lines, waitLines(job));
     if (isActive(job)) {
       bars.set(folder.key, [h("progress", { "aria-label": folder.key }), h("p", { class: "quiet" })]);
       return h("li", {}, lines, bars.get(folder.key));
     }
+    if (isUnreplaced(folder.state)) return h("li", {}, lines, job.problem ? h("p", { class: "bad", role: "alert" }, job.problem) : h("p", { class: "good" }, "It is back, but is not backed up here."));
     if (folder.state === "here" && job?.problem) return h("li", {}, lines, h("p", { class: "bad", role: "alert" }, job.problem), h("p", {}, `The folder is backed up ${folder.schedule}.`));
     if (folder.state === "here") return h("li", {}, lines, h("p", { class: "good" }, `It is back, and is backed up ${folder.schedule}.`));
     const problem = job?.problem || folder.refusal;
@@ -160,7 +163,7 @@ function step(heading) {
   return { element, fill };
 }
 
-function computerRow(computer, folders, leads, again) {
+function computerRow(computer, folders, leads, again, act) {
   const name = computer.name || "A computer without a name";
   const state = computer.revoked ? "revoked" : computer.answers ? "online" : computer.seen ? `last seen ${ago(computer.seen)}` : "offline";
 
@@ -173,8 +176,15 @@ function computerRow(computer, folders, leads, again) {
     await again();
   }
 
+  async function onlyRestore() {
+    const places = folders.map(({ key, target }) => `${key} goes to ${target}.`);
+    const text = [...places, "No file is overwritten, and no schedule is resumed."].join(" ");
+    if (await ask(`Restore the folders of “${name}”?`, text, "Restore them")) await act(folders, "/restorations", { device: computer.node, wait: true });
+  }
+
   return h("li", {}, h("p", {}, h("strong", {}, name), h("span", { class: "quiet" }, ` · ${state} · ${[count(computer.files, "file"), ...folders.map(({ key }) => key)].join(" · ")}`)),
     h("p", { class: "actions" },
       (computer.revoked || !computer.answers) && button("This one replaces it …", ({ target }) => { target.disabled = true; replace().catch(notifyProblem).finally(() => { target.disabled = false; }); }, { "aria-label": `This one replaces it …: ${name}` }),
+      folders.length > 0 && button("Only restore its folders …", onlyRestore, { "aria-label": `Only restore its folders …: ${name}` }),
       !computer.revoked && button("It was stolen …", () => openTheft(computer, name, leads, again), { look: "plain", "aria-label": `It was stolen …: ${name}` })));
 }
