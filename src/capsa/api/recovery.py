@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 from msgspec.structs import replace
 
-from capsa.api.home.create import RecoverySource, recovering, run_in_thread
-from capsa.api.home.folder import home_folder
+from capsa.api.home.create import RecoverySource, is_home_of, recovering, run_in_thread
+from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.recovery_phrase import read_phrase
+from capsa.api.keystore.new_passphrase import does_unlock, set_passphrase
 from capsa.api.members.replacement import replace_computer
 from capsa.api.results import RecoveredHome
 from capsa.api.schedule.backups import list_backups
@@ -36,6 +38,7 @@ def recover(
 
     `name` is what others see of this computer; without one, that is its owner's. `replaces` names a lost computer, as
     for `Client.replace`; if that raises, the home stays. A repeat in the same folder asks all members again.
+    There, a `passphrase` that does not unlock the keys becomes the new one, and a damaged keystore is written again.
 
     With a `source`, no member need answer. It is a target, which needs no card, or another node's data directory or
     prefix in a bucket. `service` says how a bucket is reached.
@@ -45,13 +48,26 @@ def recover(
     async def come_back() -> RecoveredHome:
         store, known = (None, contact) if source is None else await find_source(source, service or {}, entropy, contact)
         assert known is not None
+        warnings = await _recover_keystore(home_folder(home), entropy, known, passphrase)
         recovery = recovering(home_folder(home), entropy, known, name=name, passphrase=passphrase, source=store)
         async with recovery as (connection, found):
             done = await replace_computer(connection, replaces) if replaces else None
-            recovered = replace(found, backups=await list_backups(connection))
+            recovered = replace(found, warnings=(*found.warnings, *warnings), backups=await list_backups(connection))
             return replace(recovered, replaced=done.node, notes=done.notes) if done else recovered
 
     return run_in_thread(come_back())
+
+
+async def _recover_keystore(root: Path, entropy: bytes, card: ContactCard, passphrase: str | None) -> list[str]:
+    """Make the keys of the owner's existing data directory usable with a passphrase; return warnings."""
+    if not is_home_of(root, OwnerKeys.from_entropy(entropy), card):
+        return []
+    home = Home.open(root)
+    before = home.intact_keystore()
+    if before is not None and (passphrase is None or await does_unlock(home, passphrase)):
+        return []
+    warning = await set_passphrase(home, before, entropy, passphrase)
+    return [warning.text] if warning else []
 
 
 async def find_source(

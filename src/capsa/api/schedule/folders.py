@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from itertools import filterfalse
@@ -34,6 +34,7 @@ from capsa.api.keywords import check_keywords
 from capsa.api.results import Resumption
 from capsa.api.schedule.backups import RESUME_LOCK, store_settings
 from capsa.api.schedule.resume import dismiss_backup, resume_backup
+from capsa.api.schedule.retention import RetentionPreview, preview_retention
 from capsa.api.schedule.run import check_first_run, run_of
 from capsa.api.schedule.status import read_records, write_records
 from capsa.api.schedule.targets import use_target
@@ -49,13 +50,11 @@ from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.names import typed_new_key
 from capsa.core.schedule import DAY, LOCAL_COPY, FolderRule, history_of, is_tag, parse_every
 from capsa.core.snapshots.moments import parse_instant, parse_time_of_day
-from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
+from capsa.core.snapshots.rules import KEEP_EVERYTHING, USUAL_RULES, KeepRules, default_rules
 from capsa.core.text.quantities import parse_duration, parse_size
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.platform.processes import check_command
 
-USUAL_RULES: Final = KeepRules(daily=30, monthly=12, yearly=KEEP_ALL)
-"""The snapshots that a new schedule keeps."""
 _AS_GIVEN: Final = (
     *("copies", "retain", "one_file_system", "caches", "download_cloud_files"),
     *("local_copy", "before", "after", "stdin_from"),
@@ -137,6 +136,7 @@ async def backup(
     on_target: Callable[[AddedTarget], None] = lambda added: None,
     on_copying: Progress = ignore_progress,
     exclude_files: ExcludeFiles | None = None,
+    before_scheduling: Callable[[RetentionPreview], Awaitable[bool]] | None = None,
 ) -> BackupSummary:
     """Back up a folder now, under a key, by default its name; and have the node do so from now on, if asked.
 
@@ -144,6 +144,9 @@ async def backup(
     become empty, and `LockedError` if the node would find the keys locked. A file that fails does not stop the rest.
     `on_busy` is told if another run of the folder is waited for, and `on_target` which target was named. The backups
     of one command share their `exclude_files`.
+
+    `before_scheduling` is called when a schedule has passed its checks, and nothing has been changed yet. It learns
+    what new keep rules would forget; if it returns False, the schedule keeps all snapshots instead.
     """
     check_keywords(options, BackupArguments.__annotations__)
     _check_conflicts(options)
@@ -169,6 +172,11 @@ async def backup(
     if (kept is None or is_moved) and not options.get("adopt"):
         await _check_key_is_free(connection, rule, kept)
     overlaps = await check_backup_folder(connection, key)
+    if is_scheduled and not dry_run and before_scheduling:
+        has_new_rules = kept is None or kept.forget != rule.forget
+        preview = await preview_retention(connection, rule) if has_new_rules else RetentionPreview()
+        if not await before_scheduling(preview):
+            rule = replace(rule, forget=KEEP_EVERYTHING)
     order = await _with_target(connection, order, options, on_target)
     if is_scheduled and not dry_run:
         await save_schedule(connection, rule, is_new=kept is None)
@@ -339,7 +347,8 @@ def _revised(
         parse_duration(rule.retain)  # a day would pass
     at = parse_time_of_day(options["daily"]) if "daily" in options else None
     every = parse_every(options["every"]) if "every" in options else DAY
-    forget = rule.forget or (None if kept else USUAL_RULES)
+    has_default_rules = not options.get("keep") and (kept is None or kept.forget == USUAL_RULES)
+    forget = default_rules(every) if has_default_rules else rule.forget
     return replace(rule, at=at, every=every, watch=options.get("watch", False), forget=forget, stopped=False)
 
 

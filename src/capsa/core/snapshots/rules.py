@@ -27,7 +27,7 @@ from itertools import islice
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from capsa.advice import at_terminal
 from capsa.core.files.names import overlap
@@ -64,8 +64,21 @@ class KeepRules(Struct, frozen=True):
         return any(asdict(self).values())
 
 
+KEEP_EVERYTHING: Final = KeepRules(last=KEEP_ALL)
+USUAL_RULES: Final = KeepRules(daily=30, monthly=12, yearly=KEEP_ALL)
+"""The default keep rules of a schedule that runs at most once a day."""
+_DAY_SECONDS: Final = 86400
+
+
+def default_rules(interval_seconds: int) -> KeepRules:
+    """Return the keep rules of a new schedule: one that runs several times a day also keeps hourly snapshots."""
+    return replace(USUAL_RULES, hourly=24) if interval_seconds < _DAY_SECONDS else USUAL_RULES
+
+
 def describe_rules(rules: KeepRules) -> str:
     """Say which snapshots are kept: `30 daily and all yearly snapshots`."""
+    if rules.last == KEEP_ALL:
+        return "all snapshots"
     numbers = {name: number for name, number in asdict(rules).items() if number and name != "within"}
     counted = [
         f"{'all' if number == KEEP_ALL else number} {name.replace('last', 'latest')}"
@@ -158,6 +171,27 @@ def apply_rules(
             ):
                 reasons[series[place]] = reasons[series[place]] or [reason]
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
+
+
+class _NextBackup(Struct, frozen=True):
+    """A `Dated` that stands for the snapshot that a backup is about to make."""
+
+    created: float
+    prefix: str
+    number: int
+    id: str = ""
+    name: str = ""
+    device: bytes = b""
+    displaces: bool = True
+
+
+def forgotten_by_next_backup(rules: KeepRules, series: Sequence[S], now: float, zone: tzinfo | None = None) -> list[S]:
+    """Return the snapshots of one computer and folder that no rule keeps once a backup has added another one `now`."""
+    if not series:
+        return []
+    after: list[Dated] = [*series, _NextBackup(now, series[0].prefix, max(one.number for one in series) + 1)]
+    judged = apply_rules(rules, after, now, zone, computer=lambda _: b"")
+    return [snapshot for snapshot, one in zip(series, judged[:-1], strict=True) if not one.reasons]
 
 
 def pair_with_successors(

@@ -21,16 +21,18 @@ _READ_ONLY: Final = (
 
 
 @asynccontextmanager
-async def at_home(options: Namespace, *, keys: bool = False, members: bool = False) -> AsyncIterator[HomeConnection]:
+async def at_home(
+    options: Namespace, *, keys: bool = False, members: bool = False, unlocker: CommandUnlocker | None = None
+) -> AsyncIterator[HomeConnection]:
     """Connect to the home that a command's options name; a person at a terminal is told when it waits for the node.
 
     `keys` opens the owner's keys, as the options say. `members` is for a command that needs other members: where no
-    node runs, they are looked for first.
+    node runs, they are looked for first. An `unlocker` opens the keys in place of the usual one.
     """
     root = home_root(options)
     async with connect_home(
         root,
-        unlock=CommandUnlocker(options) if keys else None,
+        unlock=(unlocker or CommandUnlocker(options)) if keys else None,
         settle=SETTLE_SECONDS if members else 0.0,
         on_lost=_tell_of_waiting,
         on_silent=tell_of_silence,

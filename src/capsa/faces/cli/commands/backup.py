@@ -20,6 +20,7 @@ from capsa.api.keystore.unattended import check_unattended
 from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
+from capsa.api.schedule.retention import RetentionPreview
 from capsa.api.schedule.status import kept_folders
 from capsa.api.snapshots.file_warnings import DOWNLOAD_REMEDY
 from capsa.api.targets.tasks import AddedTarget
@@ -32,18 +33,17 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.faces.cli.commands.forget import add_rules, rules_of
-from capsa.faces.cli.commands.resume import node_notes, show_resumption
+from capsa.faces.cli.commands.resume import show_resumption
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import whole_number
-from capsa.faces.cli.keys.unattended import offer_passphrase_file
 from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
 from capsa.faces.cli.reports import PutReport, warn_if_lowered
+from capsa.faces.cli.schedule.dialogue import ScheduleDialogue, scheduling
 from capsa.faces.cli.space import show_shortages, show_space_of_backup
-from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, show_added, show_updates
 from capsa.faces.cli.versions import show_copies
 from capsa.platform.limits import share_one_heap
@@ -64,7 +64,9 @@ EXPLANATION: Final = (
     "no keep rule forgets it until you run 'capsa acknowledge'. --acknowledge turns both safeguards off for one "
     "run.\n\n"
     "--daily, --every and --watch also create a schedule, so that the node repeats the backup with the same options. "
-    "A new schedule keeps 30 daily, 12 monthly and all yearly snapshots, unless you give --keep options.\n\n"
+    "A new schedule keeps 30 daily, 12 monthly and all yearly snapshots, and 24 hourly ones if --every is less than a "
+    "day, unless you give --keep options. At a terminal, capsa asks before these rules forget existing snapshots, and "
+    "offers to let the node unlock your keys and to install it as a service.\n\n"
     "--before and --after are shell commands that run for each folder. If the --before command fails, nothing is "
     "stored. The --after command always runs, with CAPSA_EXIT (0, 4 or 1) and CAPSA_SNAPSHOT in its environment. A "
     "pipeline fails if any of its commands fails.\n\n"
@@ -169,25 +171,26 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     """Back up folders, or list, stop or resume their schedules."""
     share_one_heap()  # blocks are made on one thread and freed on another
     how = _arguments(options)
-    async with at_home(options, keys=True, members=True) as connection:
+    async with scheduling(options, screen) as dialogue:
+        connection = dialogue.connection
         if options.list:
             await _list(connection, screen)
             return None
         if options.stop or options.resume:
-            await _switch(connection, options, screen)
+            await _switch(dialogue, options, screen)
             return None
         rules = kept_rules(connection.home.root)
         folders = [(path, options.key) for path in options.paths]
         if not (folders := folders or [(rule.folder, rule.key) for rule in rules if not rule.stopped]):
             raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
         if (options.daily or options.every or options.watch) and not options.dry_run:
-            await offer_passphrase_file(connection, screen)
-            await check_unattended(connection)
-        return await _back_up_all(connection, folders, how, screen)
+            await dialogue.offer_keys()
+            await check_unattended(connection)  # once for all folders
+        return await _back_up_all(dialogue, folders, how, screen)
 
 
 async def _back_up_all(
-    connection: HomeConnection,
+    dialogue: ScheduleDialogue,
     sources: Sequence[tuple[str, str | None]],
     how: BackupArguments,
     screen: Screen,
@@ -196,10 +199,10 @@ async def _back_up_all(
     codes, exclude_files = [], ExcludeFiles()
     for path, key in sources:
         try:
-            codes.append(await _back_up(connection, path, key, how, exclude_files, screen))
+            codes.append(await _back_up(dialogue, path, key, how, exclude_files, screen))
         except CapsaError as error:
             if isinstance(error, NoSpaceError):
-                await show_shortages(connection, screen, is_disk_full=True)
+                await show_shortages(dialogue.connection, screen, is_disk_full=True)
             if len(sources) == 1:
                 raise
             if isinstance(error, ExcludedFileError) and any(name.startswith("exclude") for name in how):
@@ -250,13 +253,14 @@ def _command_of(words: list[str]) -> str:
 
 
 async def _back_up(
-    connection: HomeConnection,
+    dialogue: ScheduleDialogue,
     path: str,
     key: str | None,
     how: BackupArguments,
     exclude_files: ExcludeFiles,
     screen: Screen,
 ) -> Exit:
+    connection = dialogue.connection
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
     has_new_target = False
     warn_if_lowered(how.get("copies"), connection.facts.copy_rule, screen)
@@ -286,6 +290,13 @@ async def _back_up(
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
+        async def prepare(preview: RetentionPreview) -> bool:
+            nonlocal began
+            with progress.hidden():
+                may_forget = await dialogue.prepare(preview)
+            began = time.monotonic()  # the time that the user took to answer is not the backup's
+            return may_forget
+
         wanted = how.get("copies", connection.facts.copies) + 1
         async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
             done = await backup(
@@ -300,13 +311,14 @@ async def _back_up(
                 on_target=add_target,
                 on_copying=copy,
                 exclude_files=exclude_files,
+                before_scheduling=prepare,
             )
     for name, what in done.changes.items():
         screen.result(safe_line(f"{name}: {what}"))
     for name in done.changing:
         screen.warn(f"{name} changed while it was read. It is stored as it was read, which may be inconsistent.")
     _show_not_backed_up(done, screen, verbose=how.get("verbose", False))
-    for warning in (*done.warnings, *(node_notes(connection) if done.schedule else ())):
+    for warning in done.warnings:
         screen.warn(warning)
     for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
@@ -364,7 +376,8 @@ def _summary(
     if done.schedule:
         [rule] = [rule for rule in kept_rules(connection.home.root) if rule.key == done.key]
         keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""
-        lines.append(f"The node backs it up {done.schedule}{keeps}.")
+        subject = "The node backs it up" if connection.facts.serving else "The backup is scheduled"
+        lines.append(f"{subject} {done.schedule}{keeps}.")
         if rule.stdin_from:
             lines.append("The node does not have the variables of this shell: set those that it needs in the command.")
     return lines
@@ -437,12 +450,12 @@ async def _list(connection: HomeConnection, screen: Screen) -> None:
         screen.note("No folder has a schedule. 'capsa backup FOLDER --daily 03:00' makes one.")
 
 
-async def _switch(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+async def _switch(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> None:
+    connection = dialogue.connection
     for path in options.paths:
         if options.stop:
             screen.document({"key": (key := await stop_backup(connection, path)), "stopped": True})
             screen.say(safe_line(f"{key} is no longer backed up by the node. Its snapshots stay."))
         else:
-            await offer_passphrase_file(connection, screen)
-            await check_unattended(connection)
+            await dialogue.prepare()
             show_resumption(connection, await continue_backup(connection, path), screen)

@@ -33,6 +33,7 @@ from capsa.faces.cli.commands.resume import backup_lines
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
+from capsa.faces.cli.keys.forgotten import recover_keystore
 from capsa.faces.cli.keys.passphrases import new_passphrase
 from capsa.faces.cli.keys.prompts import (
     ask_shown,
@@ -140,6 +141,8 @@ def main(options: Namespace, screen: Screen) -> Exit:
         entropy, offered = _given_with_source(options, screen)
         source, card = run(find_source(options.source, service_of(options), entropy, offered))
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
+    if known:
+        run(recover_keystore(root, entropy, options, screen))
     passphrase = None if known else new_passphrase(options, screen)
     recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
     return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))

@@ -11,7 +11,6 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.advice import Advice, advise
-from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unattended import WAYS, can_open_unattended
 from capsa.api.results import Backup, Backups, Restoration, Resumption
@@ -32,10 +31,9 @@ from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.keys.prompts import ask_shown, is_interactive
-from capsa.faces.cli.keys.unattended import offer_passphrase_file
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Json, Screen, about, describe, safe_line
-from capsa.faces.cli.start import at_home
+from capsa.faces.cli.schedule.dialogue import ScheduleDialogue, scheduling
 
 EXPLANATION: Final = (
     "--restore restores the last complete backup of STORED_PATH, or of all folders of a lost computer, to where they "
@@ -81,9 +79,10 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         raise UsageError("--wait applies only to a restore.", "Add --restore.")
     if options.dismiss and resumes:
         raise UsageError("--dismiss neither restores nor resumes.", "Leave out the other options.")
-    async with at_home(options, keys=True, members=True) as connection:
+    async with scheduling(options, screen) as dialogue:
+        connection = dialogue.connection
         if options.key is None and options.restore:
-            return await _restore_all(connection, options, screen)
+            return await _restore_all(dialogue, options, screen)
         if options.key is None:
             screen.document(backups := await list_backups(connection))
             screen.result("\n".join(backup_lines(backups)) or "None of your computers has scheduled backups.")
@@ -94,11 +93,12 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             screen.document({"key": options.key, "dismissed": True})
             screen.say(safe_line(f"{options.key} is not backed up here. Its files and snapshots stay."))
         else:
-            return await _resume_named(connection, options, screen)
+            return await _resume_named(dialogue, options, screen)
     return Exit.DONE
 
 
-async def _resume_named(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit:
+async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
+    connection = dialogue.connection
     # A script takes success to mean that the schedule runs again, unless it says that a restore is enough.
     any_computer = options.restore and (options.yes or is_interactive(screen))
     backup = await find_named_backup(connection, options.key, any_computer=any_computer)
@@ -106,18 +106,19 @@ async def _resume_named(connection: HomeConnection, options: Namespace, screen: 
         if refusal := refuse_place(backup.shown, connection.home.root):
             raise refusal
         await _confirm_places(connection, [backup], options, screen)
-    await _prepare_schedules(connection, [backup], screen)
+    await _prepare_schedules(dialogue, [backup], options)
     status = await _take(connection, backup, options, screen, restores=options.restore)
     _show_unreplaced([backup], screen)
     return status
 
 
-async def _restore_all(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit:
+async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
     """Restore and resume each folder. One that fails does not stop the others; the first failure is the status."""
+    connection = dialogue.connection
     plan = await plan_all_folders(connection)
     if plan.chosen:
         await _confirm_places(connection, plan.chosen, options, screen)
-        await _prepare_schedules(connection, plan.chosen, screen)
+        await _prepare_schedules(dialogue, plan.chosen, options)
     elif not plan.refused:
         screen.say("No folder of a lost computer is left to restore.")
     statuses, errors = list[Exit](), dict[str, CapsaError]()
@@ -163,10 +164,11 @@ async def _confirm_places(
         raise RefusedError("Nothing was changed.", Advice.of("To choose another location:") + hint)
 
 
-async def _prepare_schedules(connection: HomeConnection, backups: Sequence[FoundBackup], screen: Screen) -> None:
-    """Ask now how the node is to unlock the keys, since a restore may take all night."""
+async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[FoundBackup], options: Namespace) -> None:
+    """Ask now how the node is to run and to unlock the keys, since a restore may take all night."""
     if any(one.shown.state == "paused" and not one.is_unscheduled for one in backups):
-        await offer_passphrase_file(connection, screen)
+        await dialogue.offer_keys()
+        await dialogue.offer_service(may_ask=not options.yes)
 
 
 async def _take(
@@ -250,7 +252,7 @@ def _as_json(done: Restoration | Resumption) -> Json:
 
 
 def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
-    """Say that a folder is backed up again, and what keeps the node from doing so."""
+    """Say that a folder is backed up again, and warn if the node would find the keys locked."""
     screen.document(_as_json(done))
     if not done.schedule:
         name = None if Path(done.folder).name == done.key else done.key
@@ -259,17 +261,9 @@ def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen
         for note in done.notes:
             screen.warn(note)
         return
-    state = "is scheduled to be backed up" if done.locked else "is backed up"
+    state = "is scheduled to be backed up" if done.locked or not connection.facts.serving else "is backed up"
     screen.say(safe_line(f"{done.key} {state} {done.schedule} from {done.folder}."))
-    for note in (*done.notes, *node_notes(connection)):
+    for note in done.notes:
         screen.warn(note)
     if done.locked:
         screen.warn(_LOCKED)
-
-
-def node_notes(connection: HomeConnection) -> list[str]:
-    """Say what keeps the node from following a schedule."""
-    if not connection.facts.serving:
-        return [advise("Backups need a running node: start it with `capsa up`.").text]
-    is_other = connection.facts.version != str(this_build())
-    return [advise("Another version of capsa runs the node: run `capsa restart`.").text] if is_other else []

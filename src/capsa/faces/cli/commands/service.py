@@ -18,12 +18,12 @@ from capsa.faces.cli.commands import up
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.parser import parse
+from capsa.faces.cli.schedule.service import install_service
 from capsa.faces.cli.start import tell_of_silence
-from capsa.faces.service.homes import installed_service, restart_service, service_of, start_service, stop_service
+from capsa.faces.service.homes import installed_service, restart_service, service_of, stop_service
 from capsa.platform.services.managers import Manager, check_may_change, manager_of
 from capsa.shell import worded
 
-_STARTS: Final = worded("starts with the computer", on_windows="starts when you log in")
 _NEXT_START: Final = worded("start of the computer", on_windows="time that you log in")
 EXPLANATION: Final = (
     "'service install' runs the node as a daemon: the node starts now, starts with the computer, and restarts after a "
@@ -101,12 +101,8 @@ async def _install(root: Path, options: Namespace, screen: Screen) -> None:
         screen.result(text.rstrip("\n"))
         return
     check_may_change(system=options.system)
-    remark = manager.install()
-    await start_service(root, manager, tell_of_silence)
+    await install_service(root, manager, screen)
     screen.document({"installed": True, "file": str(manager.file)})
-    screen.say(f"The node runs as a service, and {_STARTS}. Its log: {manager.log}")
-    if remark:
-        screen.note(remark)
 
 
 def _show(root: Path, options: Namespace, screen: Screen) -> None:

@@ -8,8 +8,8 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AbstractContextManager, asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Final, Self
 
 from capsa.api.home.connection import HomeConnection
@@ -101,6 +101,16 @@ class Progress(AbstractContextManager["Progress"]):
         if self._region is not None and self._region.drawn:
             self._region.erase()
             self._next = min(self._next, self._clock() + _RETURN_SECONDS)
+
+    @contextmanager
+    def hidden(self) -> Iterator[None]:
+        """Draw nothing within, so that a question at the terminal is not overwritten."""
+        self.clear()
+        region, self._region = self._region, None
+        try:
+            yield
+        finally:
+            self._region = region
 
     @asynccontextmanager
     async def watching(self, connection: HomeConnection, *, wanted: int = 0) -> AsyncIterator[None]:
