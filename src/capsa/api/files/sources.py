@@ -14,6 +14,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
+from capsa.api.home.folder import SAVED_FILE
 from capsa.client.changes.findings import Findings
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.files.disk_paths import own_part, part_of, status_of
@@ -149,6 +150,9 @@ def make_sources(
         _check_apart(paths)
     found = (folder_id(root) for root in homes if root is not None)
     borders = Borders(frozenset(each for each in found if each is not None), made_up_devices(paths), own_devices(paths))
+    for path in map(Path, paths):  # a scan skips the data directory, but the shell may have expanded `*` in it
+        if path.name == SAVED_FILE and folder_id(path.parent) in borders.homes:
+            raise RefusedError(f"{shown(str(path))} holds your passphrase, which capsa never stores.", "Leave it out.")
     jobs = [Job(key or "", partial(_open_stream, each), repeatable=False) for each in streams]
     findings = Findings() if snapshot else None
     return PutSources(paths, key, Exclusions(exclude, paths), borders, one_file_system, jobs, findings=findings)

@@ -64,6 +64,8 @@ from capsa.platform.space import disk_space
 FORMAT = 1
 _FILE_SIZE_MAX = 1024 * 1024
 _KEYSTORE = "keys/owner.json"
+SAVED_FILE: Final = "passphrase.saved"
+"""The file with the passphrase, if the owner let capsa save it for scheduled backups. It is never backed up."""
 WORDS_FILE: Final = "recovery.shown"
 SHOWN: Final = b"shown"
 NOT_SHOWN: Final = b"not shown"

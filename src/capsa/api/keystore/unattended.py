@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import SAVED_FILE, Home
 from capsa.api.home.places import absolute
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
 from capsa.api.keystore.keychain import recall_keys
@@ -43,8 +43,6 @@ WAYS: Final = worded(
 )
 _LONG_ENOUGH_S: Final = 7 * 86400
 """An owner who unlocked the keys for longer has chosen to do that again and again."""
-SAVED_FILE: Final = "passphrase.saved"
-"""Where a home has the passphrase if the owner let capsa save it: in the home, since no backup stores that."""
 _GIVEN_FILE: Final = "unattended"
 
 

@@ -9,9 +9,9 @@ from typing import Final
 from capsa.advice import advise
 from capsa.api.desktop.passphrase import offered_place
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import SAVED_FILE, Home
 from capsa.api.keystore.keychain import recall_keys, remember_keys
-from capsa.api.keystore.unattended import SAVED_FILE, save_passphrase
+from capsa.api.keystore.unattended import save_passphrase
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import RefusedError
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
