@@ -27,7 +27,8 @@ from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.publications.folders import list_published
 from capsa.api.results import moment_if
 from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import USUAL_RULES, continue_backup, kept_rules, new_rule, save_schedule
+from capsa.api.schedule.folders import continue_backup, kept_rules, new_rule, save_schedule
+from capsa.api.schedule.retention import RetentionPreview, preview_retention
 from capsa.api.schedule.status import is_requested, read_records, request_run
 from capsa.api.snapshots.file_warnings import describe_cloud_only
 from capsa.api.snapshots.listing import find_snapshots
@@ -39,13 +40,13 @@ from capsa.core.control.claims import BIN_DAYS
 from capsa.core.files.names import SEPARATOR, check_new_key
 from capsa.core.health.lost_catalogs import describe_lost_catalogs
 from capsa.core.schedule import FolderRule, describe_failures, history_of
-from capsa.core.snapshots.rules import KeepRules, describe_rules
+from capsa.core.snapshots.rules import KEEP_EVERYTHING, KeepRules, default_rules, describe_rules
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 _EVERY_S: Final = 3600
 """Not at night: a laptop is off then. A run that finds no change makes no snapshot."""
-_RULES: Final = replace(USUAL_RULES, hourly=24)
+_RULES: Final = default_rules(_EVERY_S)
 _NAMES_TRIED: Final = 20
 
 
@@ -162,17 +163,33 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
 
 
 def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
-    if not rules:
+    if not rules or rules == KEEP_EVERYTHING:
         return "Deleted files stay in the backup permanently."
     kept = describe_rules(rules).replace("snapshots", "backups")
     return f"Deleted files stay for at least {bin_days} days, and longer in earlier backups. capsa keeps {kept}."
 
 
-async def add_backup(connection: HomeConnection, folder: str) -> str:
+async def add_backup(connection: HomeConnection, folder: str, *, keep_all: bool = False) -> str:
     """Have the node back up a folder every hour, beginning now; return its key. A stopped backup goes on.
 
     Raises `RefusedError` if it lies in a backup or waits to be restored, `NoWayError` if the keys would be locked.
+    With `keep_all`, a new schedule forgets no snapshots.
     """
+    rule, is_new = await _find_rule(connection, folder)
+    if not is_new:
+        return (await continue_backup(connection, rule.folder)).key
+    await save_schedule(connection, replace(rule, forget=KEEP_EVERYTHING) if keep_all else rule, is_new=True)
+    return rule.key
+
+
+async def preview_backup(connection: HomeConnection, folder: str) -> RetentionPreview:
+    """Return which existing snapshots the keep rules of `add_backup` would forget; refuse the folders that it does."""
+    rule, is_new = await _find_rule(connection, folder)
+    return await preview_retention(connection, rule) if is_new else RetentionPreview()
+
+
+async def _find_rule(connection: HomeConnection, folder: str) -> tuple[FolderRule, bool]:
+    """Return the schedule that a folder has or would get, and whether it is new."""
     root, path = connection.home.root, typed_folder(folder)
     await asyncio.to_thread(check_folder, str(path))
     real = without_links(path)
@@ -180,7 +197,7 @@ async def add_backup(connection: HomeConnection, folder: str) -> str:
         raise UsageError(f"{path} cannot be backed up.", "Choose a folder with your own files.")
     kept = {without_links(Path(rule.folder)): rule for rule in kept_rules(root)}
     if real in kept:
-        return (await continue_backup(connection, kept[real].folder)).key
+        return kept[real], False
     for around in (one for one in real.parents if one in kept and not kept[one].stopped):
         inner = SEPARATOR.join((kept[around].key, *map(part_of, real.relative_to(around).parts)))
         if await (await connection.contents()).is_folder(inner):  # else it may be excluded
@@ -193,8 +210,7 @@ async def add_backup(connection: HomeConnection, folder: str) -> str:
     taken = {one.key for one in others} | {one.key for one in kept_rules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
     key = await _free_key(connection, path, taken | albums)
-    await save_schedule(connection, replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), is_new=True)
-    return key
+    return replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), True
 
 
 async def _free_key(connection: HomeConnection, path: Path, taken: set[str]) -> str:

@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { chooseLocal, localName } from "./chooser.js";
-import { ask, button, doing, h, keepShowing, notify, sheet } from "./dom.js";
+import { ask, askForm, button, choice, doing, h, keepShowing, notify, sheet } from "./dom.js";
 import { hashOf, pastHash } from "./filerow.js";
 import { icon as draw } from "./icons.js";
 import { localCopyCard } from "./localcopy.js";
@@ -92,8 +92,16 @@ function adding({ folders, offered, keeps, notifications }) {
       button("Choose a folder …", doing(chooseBackup), { look: offered.length ? "" : "primary" })));
 }
 
+const askWhatToKeep = (warning) => askForm("This folder has earlier backups", "Back it up", ({ keep }) => ({ keep_all: keep === "all" }),
+  h("p", {}, warning),
+  choice("radio", "keep", "Forget these snapshots", "Later backups are thinned out by the same rules.", { value: "rules", required: true }),
+  choice("radio", "keep", "Keep all snapshots instead", "The backup then takes more and more space.", { value: "all" }));
+
 async function add(path) {
   if (!(await call("GET", "/local/backups")).unattended && !await allowUnattended()) return;
-  const begun = await call("POST", "/local/backups", { path });
+  const { warning } = await call("POST", "/local/backups/preview", { path });
+  const keeping = warning ? await askWhatToKeep(warning) : {};
+  if (!keeping) return;
+  const begun = await call("POST", "/local/backups", { path, ...keeping });
   if (begun.warnings.length) notify(begun.warnings.join(" "), { seconds: 20 });
 }

@@ -16,11 +16,13 @@ from capsa.api.desktop.backups import (
     back_up_soon,
     list_local_backups,
     list_origins,
+    preview_backup,
 )
 from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
 from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_copy
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
+from capsa.api.schedule.retention import RetentionPreview
 from capsa.core.text.advice import plain_message
 from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.restorations import RestoreJob
@@ -35,6 +37,13 @@ class LocalPath(Struct, frozen=True):
     """A folder of this computer, from the root or from `~`."""
 
     path: str
+
+
+class NewBackup(LocalPath, frozen=True):
+    """A folder that is to be backed up every hour."""
+
+    keep_all: bool = False
+    """Whether to keep all snapshots, instead of those that the default keep rules choose."""
 
 
 class BegunBackup(Folder, frozen=True):
@@ -89,11 +98,17 @@ async def get_local_backups(call: Call) -> LocalBackups:
     return replace(found, folders=tuple(replace(one, problem=plain_message(one.problem)) for one in found.folders))
 
 
+@routes.add("POST", f"{_BACKUPS}/preview", local=True)
+async def preview_new_backup(call: Call, body: LocalPath) -> RetentionPreview:
+    """Tell which existing snapshots a new schedule for a folder would forget."""
+    return await preview_backup(await call.connection(), body.path)
+
+
 @routes.add("POST", _BACKUPS, status=201, local=True)
-async def begin_backup(call: Call, body: LocalPath) -> BegunBackup:
+async def begin_backup(call: Call, body: NewBackup) -> BegunBackup:
     """Back up a folder from now on."""
     connection = await call.connection()
-    key = await add_backup(connection, body.path)
+    key = await add_backup(connection, body.path, keep_all=body.keep_all)
     return BegunBackup(key, tuple(one.message for one in find_overlaps(connection, [key])))
 
 
