@@ -169,6 +169,8 @@ class BackupSummary(Struct):
     """Whether files that are `gone` from the snapshot may still be current in the catalog, as excluded files are."""
     size: int = 0
     """The bytes of all `files`, before compression and deduplication."""
+    would_forget: tuple[str, ...] = ()
+    """After a dry run, the short ids of the older snapshots that the keep rules would remove."""
 
     @property
     def exit_code(self) -> int:

@@ -25,6 +25,7 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.forget import preview_retention
 from capsa.api.targets.listing import ask_coverage
 from capsa.core.health.mass_changes import FolderChange
 from capsa.core.snapshots.runs import Tally
@@ -77,6 +78,9 @@ async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: 
             await ending.make_snapshot(tally)
             await ending.fetch_local_copy()
             await ending.clean_up()
+        elif rule.forget:
+            run = snapshot.record(owns=True)
+            summary.would_forget = tuple(await preview_retention(connection, rule.key, rule.forget, run))
     except CapsaError as error:
         if not policy.defers_errors:
             raise

@@ -32,7 +32,9 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
 from capsa.core.snapshots.lineage import run_order
+from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord
 from capsa.core.snapshots.rules import COMPLETE, KeepRules, KeptSnapshot, apply_rules, pair_with_successors
+from capsa.core.snapshots.runs import RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN, find_exactly
 from capsa.errors import NotFoundError, UnreachableError, UsageError
 
@@ -103,6 +105,37 @@ async def forget_snapshots(
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
 
+async def preview_retention(connection: HomeConnection, key: str, keep: KeepRules, run: RunRecord) -> list[str]:
+    """Return the short ids of a folder's snapshots that the rules would forget once a `run` has made its snapshot.
+
+    The backup itself forgets fewer if its snapshot lacks copies, if it pins the previous one, or during a restore.
+    """
+    found, roster = await find_snapshots(connection), await connection.roster()
+    here, now = connection.home.node, connection.clock.now()
+    late = {one.id for one in await find_all_late_backups(connection, found)}
+    own = (one for one in found if one.prefix == key and roster.successor_of(one.maker) == here)
+    if not (counted := [one for one in own if one.id not in late and not one.interim]):
+        return []
+    last = max(counted, key=lambda one: one.number)
+    record = SnapshotRecord(VERSION, last.record.state, here, last.number + 1, int(now), "", key, bytes(BATCH_SIZE))
+    coming = StoredSnapshot(last.entry, record.made_by(here, run))  # the rules do not look at the entry
+    *judged, _ = _bind_rules(keep, [*counted, coming], now, lambda one: here)()
+    return [one.snapshot.id[:ID_SHOWN] for one in judged if not one.reasons]
+
+
+def _bind_rules(
+    keep: KeepRules, snapshots: Sequence[StoredSnapshot], now: float, computer: Callable[[StoredSnapshot], bytes]
+) -> Callable[..., Sequence[KeptSnapshot[StoredSnapshot]]]:
+    """Return `apply_rules` for these snapshots, with all its arguments but the optional `copies`."""
+    by_run = run_order(snapshots)
+
+    def order(snapshot: StoredSnapshot) -> tuple[float, ...]:
+        """Sort runs in their order, and other snapshots by their numbers, a replacement's last."""
+        return *by_run(snapshot), snapshot.maker == computer(snapshot), snapshot.number
+
+    return partial(apply_rules, keep, snapshots, now, computer=computer, run_order=order, run_of=lambda one: one.run)
+
+
 async def _judge(
     connection: HomeConnection,
     keep: KeepRules,
@@ -113,14 +146,7 @@ async def _judge(
     """Return the `chosen` ones of all snapshots that were `found`, each with the reasons to keep it."""
     late = {one.id for one in await find_all_late_backups(connection, found)}
     counted = [one for one in chosen if one.id not in late]  # a late backup must not displace the folder's own ones
-    by_run = run_order(counted)
-
-    def order(snapshot: StoredSnapshot) -> tuple[float, ...]:
-        """Sort runs in their order, and other snapshots by their numbers, a replacement's last."""
-        return *by_run(snapshot), snapshot.maker == computer(snapshot), snapshot.number
-
-    now = connection.clock.now()
-    judge = partial(apply_rules, keep, counted, now, computer=computer, run_order=order, run_of=lambda one: one.run)
+    judge = _bind_rules(keep, counted, connection.clock.now(), computer)
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = judge()
     if not all(one.reasons for one in judged):
         judged = judge(copies=await _estimate_copies(connection, judged))

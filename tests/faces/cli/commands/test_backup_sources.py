@@ -223,3 +223,15 @@ def test_a_folder_with_only_empty_subfolders_left_counts_as_emptied(ann):
         Path(key).unlink()
     assert "is empty" in ann("backup", "docs", "--keep-last", "1", code=7).stderr
     assert ann.backup("--acknowledge")["gone"] == 3 and ann.backup()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kept", [1, 2])
+def test_a_dry_run_names_the_snapshots_that_the_keep_rules_would_forget(ann, kept):
+    dry_run = ("backup", "docs", "--keep-last", kept, "--dry-run")
+    assert "forget" not in ann.text(*dry_run)
+    before = {ann.backup()["snapshot"]["id"] for _ in range(3)}
+    assert f"would forget up to {4 - kept} older snapshots" in ann.text(*dry_run)
+    predicted = ann(*dry_run).last["backup"]["would_forget"]
+    assert ann.backup("--keep-last", kept)["forgotten"] == len(predicted)
+    assert before - {one["id"] for one in ann.snapshots()} == set(predicted)

@@ -39,7 +39,7 @@ from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.options import TakesCommand, add_keys
-from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
+from capsa.faces.cli.output import Screen, and_more, describe, path_as_text, safe_line
 from capsa.faces.cli.point_in_time import name_snapshot
 from capsa.faces.cli.reports import PutReport, warn_if_lowered
 from capsa.faces.cli.schedule.dialogue import ScheduleDialogue, scheduling
@@ -410,6 +410,9 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
             key=done.key,
         )
         notes.append(kept_back.text)
+    if ids := done.would_forget:
+        named = ", ".join(ids[:_NAMED_MAX]) + and_more(len(ids[_NAMED_MAX:]))
+        notes.append(f"The keep rules would forget up to {count_of(len(ids), 'older snapshot')}: {named}.")
     if done.pinned:
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
         remedy = advise("If that was intended, run: `capsa acknowledge {key}`", key=done.key)
