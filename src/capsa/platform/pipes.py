@@ -13,6 +13,8 @@ from typing import Final
 
 TEXT_SHELLS: Final = ("powershell", "powershell_ise")
 """The names of the Windows programs that re-encode the data in their pipes, in lower case and without `.exe`."""
+STDIN_PATH: Final = None if sys.platform == "win32" else "/dev/stdin"
+"""The path under which a process can open its stdin; None on Windows, which has no such path."""
 _HOPS_MAX: Final = 8
 _DESCRIPTOR: Final = re.compile(r"/(?:dev|proc/(?:self|thread-self))/fd/([0-9]{1,6})")
 

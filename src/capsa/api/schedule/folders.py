@@ -53,6 +53,7 @@ from capsa.core.snapshots.moments import parse_instant, parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_EVERYTHING, USUAL_RULES, KeepRules, default_rules
 from capsa.core.text.quantities import parse_duration, parse_size
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
+from capsa.platform.pipes import STDIN_PATH
 from capsa.platform.processes import check_command
 
 _AS_GIVEN: Final = (
@@ -63,7 +64,7 @@ _EXCLUSIONS: Final = ("exclude", "exclude_file", "exclude_if_present")
 _SERVICE: Final = ("endpoint", "region", "credentials")
 _CONFLICTS: Final = {
     "stdin_from": (*_EXCLUSIONS, "exclude_larger_than", "watch", "dry_run"),
-    "time": ("daily", "every", "watch", "keep", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
+    "time": ("daily", "every", "watch", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
 }
 """The options that cannot be given beside another one."""
 
@@ -229,6 +230,11 @@ def _check_conflicts(options: BackupArguments) -> None:
         raise UsageError(
             "The command of --stdin-from is empty.", "If it comes from a variable, check that this is set."
         )
+    if "time" in options and options.get("keep"):
+        raise UsageError(
+            "--time cannot be combined with keep rules, because an import forgets no snapshots.",
+            at_terminal("Import without the rules, and give them to `capsa forget --prefix FOLDER` afterwards."),
+        )
     for name, others in _CONFLICTS.items():
         for other in filter(options.get, others if name in options else ()):
             raise UsageError(f"--{name} cannot be combined with --{other}.".replace("_", "-"), "Leave out one of them.")
@@ -358,10 +364,19 @@ def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
     if "exclude" in found:
         found["exclude"] = _anchored(found["exclude"], path.parent if os.path.isfile(path) else path)  # noqa: PTH113
     if "exclude_file" in found:
-        found["exclude_file"] = [abbreviated(str(local(one))) for one in found["exclude_file"]]
+        found["exclude_file"] = [*map(_exclude_file_path, found["exclude_file"])]
     for tag in filterfalse(is_tag, found.get("exclude_if_present", ())):
         raise UsageError(f"--exclude-if-present {tag!r} is not a file within a folder.", "Write it like .nobackup.")
     return found
+
+
+def _exclude_file_path(typed: str) -> str:
+    """Return the path of an exclude file, independent of the working directory. `-` means stdin, unless it exists."""
+    if typed != "-" or os.path.lexists(typed):
+        return abbreviated(str(local(typed)))
+    if STDIN_PATH is None:
+        raise UsageError("An exclude file cannot be read from stdin on Windows.", "Save the patterns in a file.")
+    return STDIN_PATH
 
 
 def _as_list(value: str | os.PathLike[str] | Sequence[str | os.PathLike[str]]) -> list[str]:

@@ -122,8 +122,13 @@ POINTERS: Final = {
 """What users of restic and Borg type, and where that is here."""
 OPTION_POINTERS: Final = {
     ("backup", "--stdin-from-command"): "the option is --as NAME --stdin-from COMMAND",
+    ("backup", "--exclude-caches"): "folders with a CACHEDIR.TAG are excluded unless you give --caches",
+    ("backup", "-x"): "the option is --one-file-system",
+    ("backup", "-e"): "the option is --exclude",
+    ("backup", "-n"): "the option is --dry-run",
     ("backup", "--host"): "--as gives the folder a name of its own",
     ("backup", "--tag"): "'capsa snapshot FOLDER --name NAME' makes a snapshot with a name",
+    ("forget", "--path"): "the option is --prefix",
     ("restore", "--target"): "you write 'capsa restore FOLDER -o DIR'",
 }
 """The same for options, by command."""

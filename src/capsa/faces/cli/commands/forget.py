@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.advice import at_terminal
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.core.files.names import Spellings, spellings
 from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_within
@@ -100,7 +101,10 @@ def rules_of(options: Namespace) -> KeepRules:
 def _rules_of(options: Namespace) -> KeepRules:
     rules = rules_of(options)
     if options.snapshots and rules:
-        raise UsageError("Both snapshots and rules were given.", "Leave out one of them.")
+        hint = at_terminal(
+            "To apply the rules to one folder, write --prefix before its name. To forget a snapshot, give no rules."
+        )
+        raise UsageError("Both snapshots and rules were given.", hint)
     if not options.snapshots and not rules:
         raise UsageError("No snapshots and no rules were given.", "Name snapshots, or give a rule: --keep-daily 30.")
     return rules
