@@ -84,8 +84,9 @@ def test_an_incomplete_snapshot_comes_with_its_reason(ann, reason):
     assert "incomplete" not in ann.text("snapshots").lower()
 
 
-def test_a_first_backup_leaves_a_count_for_locked_keys(ann, monkeypatch):
+def test_a_first_backup_leaves_a_count_for_locked_keys(ann, monkeypatch, capsys):
     ann.home = make_locked(ann.home.with_name("locked"), "a secret").root
+    capsys.readouterr()
     monkeypatch.setenv("CAPSA_PASSPHRASE", "a secret")
     for _ in range(2):
         ann.back_up()

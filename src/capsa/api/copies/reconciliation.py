@@ -83,7 +83,7 @@ async def _add_targets(connection: HomeConnection, report: CopyReport, targets: 
         missing=report.missing + unchecked,
         left=report.left + unchecked,
         absent_targets=absent,
-        loss_advice=advise_other_disk(lines),
+        loss_advice=str(advise_other_disk(lines)),
         corrupt=report.corrupt + rewritten,
         repaired=report.repaired + rewritten + restored,
         targets=tuple(targets),
