@@ -52,8 +52,11 @@ def test_who_joins_in_the_browser_sees_green_after_lowering_the_copies_and_seein
     page.get_by_role("button", name="Copies of your files").click()
     page.get_by_label("Other computers").fill("1")
     page.keyboard.press("Enter")
-    expect(health).to_contain_text("Your file is safe at Ann's. Print them under First steps.", timeout=PATIENCE_MS)
-    expect(health).to_contain_text("Your recovery words were never shown")
+    expect(health).to_contain_text("Print the words, or write them down.", timeout=PATIENCE_MS)
+    expect(health).to_contain_text("Your recovery words are not saved yet")
+    expect(health.locator(".message")).to_have_count(1, timeout=PATIENCE_MS)
+    expect(health).not_to_contain_text("safe")
+    expect(health.get_by_role("link", name="Save the recovery words")).to_have_attribute("href", "#/welcome/")
     expect(health).to_have_attribute("data-safety", "working")
     check_accessible(page)
 

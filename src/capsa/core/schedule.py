@@ -10,6 +10,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of, parse_duration, show_seconds
@@ -146,16 +147,17 @@ class FolderHistory(Struct, frozen=True):
     kept_back: str = ""
     inherited: float = 0.0
     """Until the first run: when a replaced computer made the backup that the folder was restored from; otherwise 0."""
+    size: int | None = None
+    """The bytes of the `files`; None until a run has counted them."""
+    runs: tuple[PastRun, ...] = ()
+    """The last `PAST_RUNS_MAX` runs, in the order in which they were made."""
+    advice: Advice = Advice()
+    """What to do about the `problem`."""
 
     @property
     def last_backup(self) -> float:
         """When the folder was last backed up, by this computer or by the one that it replaces; 0 if never."""
         return self.kept or self.inherited
-
-    size: int | None = None
-    """The bytes of the `files`; None until a run has counted them."""
-    runs: tuple[PastRun, ...] = ()
-    """The last `PAST_RUNS_MAX` runs, in the order in which they were made."""
 
 
 def may_snapshot(
@@ -235,12 +237,14 @@ class Run(Struct, frozen=True):
     """As in `PastRun`."""
     lacks_targets: bool = False
     """Whether targets take the place of members, and too few of them got this backup."""
+    advice: Advice = Advice()
+    """What to do about the `problem`."""
 
     def after(self, history: FolderHistory, began: float) -> FolderHistory:
         """Return the history with this run, which `began` at that time."""
         runs = (*history.runs, self._as_past_run(began))[-PAST_RUNS_MAX:]
         if self.problem:
-            return replace(history, problem=self.problem, locked=self.locked, runs=runs)
+            return replace(history, problem=self.problem, locked=self.locked, advice=self.advice, runs=runs)
         return FolderHistory(
             history.since,
             began,

@@ -182,7 +182,7 @@ def test_what_is_amiss_with_the_node_is_told_first(changes, safety, says, proble
 def test_a_computer_that_is_shut_out_does_not_say_that_the_others_are_off():
     verdict = judge(facts(count(asleep=2, alone=1), NIGHT, alive=0, status={"shut_out": True}), NOW)
     assert verdict.sentence == f"{SHUT_OUT} This computer cannot tell whether your files are safe at the others."
-    assert (verdict.safety, verdict.advice, set(verdict.problems)) == (Safety.RISK, RESCUE, {Problem.COPIES})
+    assert (verdict.safety, verdict.advice, set(verdict.problems)) == (Safety.RISK, RESCUE.text, {Problem.COPIES})
     assert "if you were revoked yourself, ask for a new invite" in verdict.advice
 
 

@@ -13,7 +13,6 @@ from capsa.core.backups import mark_of
 from capsa.core.catalog.gaps import Gap, remedy
 from capsa.core.control.targets import TargetAddress, TargetLine
 from capsa.core.targets.record import RecordedTarget, TargetsRecord, advise_on_target, find_other_targets
-from capsa.core.text.advice import plain_advice
 from capsa.errors import FormatError
 from tests.core.targets.samples import BUCKET, HERE, LOST, OTHER, RECORD, USB
 
@@ -68,8 +67,8 @@ def test_a_revoked_computers_target_is_reported_until_it_is_used_or_forgotten(su
 def test_advice_on_a_lost_computer_names_its_replacement_and_has_no_commands_in_the_web_ui():
     advice = remedy([Gap(LOST, "laptop")])
     assert "'capsa recover --replaces aibaeaqcaiba' if this computer replaces it" in advice
-    assert plain_advice(advice).endswith("If it is lost, replace it, or remove it under Network.")
-    assert plain_advice(advise_on_target(USB)) == "Add it again or forget it under Backups."
+    assert advice.web.endswith("If it is lost, replace it, or remove it under Network.")
+    assert advise_on_target(USB).web == "Add it again or forget it under Backups."
 
 
 @pytest.mark.parametrize(

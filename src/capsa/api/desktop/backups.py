@@ -135,7 +135,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
         history = history_of(rule, histories, now)
         waits = is_requested(root, rule.key) or not (history.kept or history.problem)
         runs, problem = is_taken(root, lock_of(rule.key)), history.problem or describe_failures(rule, history)
-        problem = "Your keys were locked." if history.locked else problem and f"{problem}."
+        problem = "Your keys were locked." if history.locked else problem and (f"{problem}." + history.advice).web
         return LocalBackup(
             rule.key,
             rule.folder,

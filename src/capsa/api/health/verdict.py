@@ -41,7 +41,7 @@ from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_c
 from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.health.targets import check_targets
 from capsa.core.health.totals import total_status
-from capsa.core.health.verdict import HealthFacts, Verdict, judge
+from capsa.core.health.verdict import HealthFacts, Notice, Verdict, judge
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownKindError
 from capsa.runtime import Lane, loop_time
@@ -78,6 +78,8 @@ class Health(Struct, frozen=True):
     advice: str = ""
     drilled: datetime | None = None
     """When a drill passed last."""
+    notices: tuple[Notice, ...] = ()
+    """The messages of the verdict one by one, worst first, each with its own advice and remedies as data."""
 
 
 class Assessment(Struct, frozen=True):
@@ -117,6 +119,7 @@ async def ask_health(connection: HomeConnection) -> Health:
         facts.status.alive,
         verdict.advice,
         assessment.drilled,
+        verdict.notices,
     )
 
 

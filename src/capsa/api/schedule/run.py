@@ -26,13 +26,14 @@ from capsa.api.home.connection import HomeConnection, watch_node
 from capsa.api.keystore.unattended import StaleFileError, open_unattended
 from capsa.api.publications.renewal import renewing
 from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
-from capsa.api.schedule.status import as_note
+from capsa.api.schedule.status import as_note, escaped
 from capsa.api.snapshots.notes import is_taken, snapshots_turn
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.api.thumbnails.update import LOCK, update_thumbnails
 from capsa.core.catalog.branches import writer_of
 from capsa.core.files.names import SEPARATOR
+from capsa.core.health.backups import UNLOCK_FOR_BACKUPS
 from capsa.core.schedule import FolderRule, Run, RunOrder
 from capsa.errors import (
     CapsaError,
@@ -73,9 +74,9 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
     except StaleFileError as error:
         return Run(problem=as_note(error.message))
     except LockedError:
-        return Run(problem="run 'capsa unlock'", locked=True)
+        return Run(problem="the keys were locked", locked=True, advice=UNLOCK_FOR_BACKUPS)
     except CapsaError as error:
-        return Run(problem=as_note(f"{error.message} {error.hint}".strip()))
+        return Run(problem=as_note(error.message), advice=error.advice.edited(escaped))
 
 
 async def _keep_with_thumbnails(connection: HomeConnection, order: RunOrder) -> Run:

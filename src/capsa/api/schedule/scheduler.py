@@ -192,7 +192,7 @@ class Scheduler:
         self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
         await self._remember(rule.key, done.after(begun, at))
         if done.problem and done.problem != history.problem:
-            _log.warning("%s is not backed up: %s", rule.folder, done.problem)
+            _log.warning("%s is not backed up: %s", rule.folder, f"{done.problem}." + done.advice)
 
     async def _keep_unless_paused(self, rule: FolderRule, history: FolderHistory) -> Run | None:
         """Run a backup; return None if an automatic pause has interrupted it."""

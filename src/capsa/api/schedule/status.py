@@ -143,7 +143,7 @@ def kept_folders(root: Path, now: float) -> list[KeptFolder]:
             moment_if(history.last_backup),
             moment_if(next_time(rule, history.kept) if history.kept else 0),
             history.failed,
-            history.problem,
+            as_note(f"{history.problem}. {history.advice}") if history.advice else history.problem,
             slower.get(rule.key, "") if rule.watch else "",
         )
         for rule, history in kept_histories(root, now)
@@ -185,7 +185,7 @@ class WatchNote(Protocol):
 @contextmanager
 def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
     """Show these folders in `status`, with what is noted of them. If the disk is full, it does not."""
-    watched = {folder: WatchedFolder(_escaped(str(Path(folder).absolute())), "") for folder in folders}
+    watched = {folder: WatchedFolder(escaped(str(Path(folder).absolute())), "") for folder in folders}
     descriptor: int | None = None
 
     def write() -> None:
@@ -226,10 +226,10 @@ def _take_file(folder: Path, held: ExitStack) -> int | None:
 
 def as_note(message: str) -> str:
     """Return a message as the files of this module hold it: without its full stop."""
-    return _escaped(message.rstrip("."))
+    return escaped(message.rstrip("."))
 
 
-def _escaped(text: str) -> str:
+def escaped(text: str) -> str:
     """Escape the bytes of a name that JSON cannot carry."""
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 

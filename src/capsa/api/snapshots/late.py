@@ -17,7 +17,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import at_terminal
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.listings.snapshots import StoredSnapshot
@@ -183,8 +183,9 @@ def check_late_backups(root: Path) -> list[Finding]:
             Level.WARNING,
             f"Snapshot {newest} of the computer that this one replaces is later than the backup that was restored."
             + _name_further(folder.further_late),
-            at_terminal(
+            advise(
                 "Get its files with `capsa restore FOLDER --at={newest} -o DIR`, then run `capsa acknowledge FOLDER`.",
+                web="Restore its files from Earlier days, and then acknowledge this warning.",
                 newest=newest,
             ),
         )

@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.advice import at_terminal
+from capsa.advice import advise
 from capsa.api.home.places import without_links
 from capsa.core.files.names import lies_in, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
@@ -122,8 +122,9 @@ def check_restores(root: Path) -> list[Finding]:
             "restore",
             Level.WARNING,
             f"The restore of {one.key} to {one.target.decode(errors='backslashreplace')} is not finished.",
-            at_terminal(
+            advise(
                 "If it is not running, repeat the command to continue, or abandon it: `capsa restore {key} --dismiss`",
+                web="If it is not running, restore the folder again to continue.",
                 key=one.key,
             ),
         )

@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import math
+from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.advice import advise
+from capsa.advice import Advice, advise
 from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.pause import PauseReason
 from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
 from capsa.core.text.times import (
     show_day,
+)
+
+UNLOCK_FOR_BACKUPS: Final = advise(
+    "Run `capsa unlock --for 30d`, or see `capsa help unlock` for permanent options.",
+    web="Under Settings, let capsa unlock your keys.",
 )
 
 
@@ -35,27 +41,32 @@ def check_backup(
 ) -> Finding:
     """Check a folder that may be `unreadable` now, for this reason; a run has the keys `open_until` a Unix time."""
     if history.locked and open_until > now:
-        history = replace(history, problem="the keys were locked at the last try")
+        history = replace(history, problem="the keys were locked at the last try", advice=Advice())
     if is_overdue(rule, history, now):
         if pause is not None and not history.problem:
             history = replace(history, problem=f"backups are paused, because {pause.cause}")
-        return Finding("backup", Level.ERROR, f"{describe_gap(rule, history, now)}.")
+        return Finding("backup", Level.ERROR, f"{describe_gap(rule, history, now)}.", history.advice)
     if history.problem:
-        return Finding("backup", Level.ERROR, f"The last backup of {rule.key} failed: {history.problem}.")
+        return Finding(
+            "backup", Level.ERROR, f"The last backup of {rule.key} failed: {history.problem}.", history.advice
+        )
     if failures := describe_failures(rule, history):
         return Finding("backup", Level.ERROR, f"{failures}.")
     bound = f"The next backup of {rule.key} will fail"
     if unreadable:
         return Finding(
-            "backup", Level.ERROR, f"{bound}: {unreadable}", "Restore the folder, or remove it from capsa.toml."
+            "backup",
+            Level.ERROR,
+            f"{bound}: {unreadable}",
+            advise(
+                "Restore the folder, or end its backup with `capsa backup --stop {folder}`.",
+                web="Restore the folder, or stop its backup.",
+                folder=rule.folder,
+            ),
         )
     if open_until <= max(now, next_run_by(rule, history)):
         level, when = (Level.ERROR, "are locked") if open_until <= now else (Level.WARNING, "will be locked by then")
-        remedy = advise(
-            "Run `capsa unlock --for 30d`, or see `capsa help unlock` for permanent options.",
-            web="Under Settings, let capsa unlock your keys.",
-        )
-        return Finding("backup", level, f"{bound}: the keys {when}.", remedy)
+        return Finding("backup", level, f"{bound}: the keys {when}.", UNLOCK_FOR_BACKUPS)
     if not history.last_backup:
         return Finding("schedule", Level.NOTE, f"{rule.key} is not backed up yet.")
     return Finding("schedule", Level.OK, f"{rule.key} is backed up as scheduled.")

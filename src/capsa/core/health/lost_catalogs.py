@@ -17,7 +17,7 @@ LOST_CATALOG: Final = "lost catalog"
 _REMEDY: Final = advise(
     "If a disk or a bucket has the missing backups, add it with `capsa target add DISK`, and run `capsa repair`. "
     "Otherwise accept the loss with `capsa acknowledge --lost-catalogs`.",
-    web="If a disk or a bucket has the missing backups, add it under Backups. Otherwise choose Accept the loss there.",
+    web="If a disk or a bucket has the missing backups, add it under Backups. Otherwise acknowledge the loss.",
 )
 
 

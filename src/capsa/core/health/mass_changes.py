@@ -48,7 +48,7 @@ class ChangeWatch(Struct, frozen=True):
         message = f"{self.hit:,} of {self.files:,} files were removed or changed."
         remedy = advise(
             "If that was intended, run `capsa acknowledge`. If not, run `capsa bin restore --at WHEN`.",
-            web="If that was intended, acknowledge it under Backups.",
+            web="If that was intended, acknowledge it. If not, restore the files.",
         )
         return [Finding("changes", Level.ERROR, message, remedy)] if self.hit else []
 
@@ -71,6 +71,7 @@ class FolderChange(Struct, frozen=True, array_like=True):
         remedy = advise(
             "If that was not intended, restore the folder from the pinned snapshot that `capsa snapshots` lists. "
             "To end this alert, run: `capsa acknowledge {key}`",
+            web="If that was intended, acknowledge it. If not, restore the folder from an earlier day.",
             key=self.key,
         )
         return Finding("changes", Level.ERROR, message, remedy)

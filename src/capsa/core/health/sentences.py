@@ -24,11 +24,11 @@ from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
 _NAMED_MAX: Final = 3
 _PLURALS: Final = {"is": "are", "has": "have"}
 _LACKING: Final = (Grade.SHORT, Grade.ALONE)
-SECOND_COPY: Final = advise(
+_SECOND_COPY: Final = advise(
     "Run `capsa copies 2`, so that a further computer keeps a copy.",
     web="Choose two copies, so that a further computer keeps one.",
 )
-_NEW_PLACES: Final = (Remedy("target add", ("DISK",)), Remedy("invite"))
+_NEW_PLACES: Final = (Remedy("target add", ("DISK",), ("DISK",)), Remedy("invite"))
 _INVITE: Final = Advice(
     "Invite a person who will keep copies for you.", "Add a disk, or invite a person to keep copies.", _NEW_PLACES
 )
@@ -112,7 +112,7 @@ class _Describer:
                 return Wording(" ".join(sentences), self._advise_sync())
             case Situation.ONLY_COPY_HERE:
                 why = "another computer of yours stored them with one copy, and kept no local one"
-                return Wording(f"{self._some('is', Grade.UNCOPIED)} on this computer only: {why}.", SECOND_COPY)
+                return Wording(f"{self._some('is', Grade.UNCOPIED)} on this computer only: {why}.", _SECOND_COPY)
             case Situation.NO_COPIES_WANTED:
                 sentence = f"{self._some('is', Grade.UNCOPIED)} on one computer only: no copies were asked for."
                 return Wording(

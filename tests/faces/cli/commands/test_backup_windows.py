@@ -17,7 +17,6 @@ from capsa.api.health.warnings import check_warnings
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.client.files.disk_paths import status_of
-from capsa.core.text.advice import plain_advice
 from capsa.platform.status import name_behind_stub, stub_of
 from capsa.platform.windows import attributes
 from tests.faces.cli.commands.backing import User, ann, on_opening, read, write
@@ -400,7 +399,7 @@ def test_the_web_ui_names_what_is_not_backed_up(ann, cloud):
 
     [folder], [finding] = asyncio.run(look()), check_warnings(ann.home)
     assert folder.problem.startswith("docs/a and 1 more could not be backed up")
-    assert plain_advice(finding.remedy) == "Keep such files on this computer."
+    assert finding.advice.web == "Keep such files on this computer, or accept it."
 
 
 def test_a_schedule_remembers_to_download(ann, cloud):

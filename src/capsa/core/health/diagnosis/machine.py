@@ -106,7 +106,7 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -
             "capacity",
             Level.NOTE,
             "This node stores nothing for others.",
-            at_terminal("To offer space, use `capsa up --capacity`."),
+            at_terminal("To offer space, use `capsa up --capacity SIZE`."),
         )
     left = capacity - used
     if disk is not None and left > disk.free:
@@ -114,14 +114,14 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -
             "capacity",
             Level.WARNING,
             "This node offers more space to others than the disk has free.",
-            at_terminal("Free some space, or offer less with `capsa up --capacity`."),
+            at_terminal("Free some space, or offer less with `capsa up --capacity SIZE`."),
         )
     if left * 20 < capacity:
         return Finding(
             "capacity",
             Level.NOTE,
             "Nearly all of the space for others is used.",
-            at_terminal("Offer more with `capsa up --capacity`, if the disk has free space."),
+            at_terminal("Offer more with `capsa up --capacity SIZE`, if the disk has free space."),
         )
     return Finding("capacity", Level.OK, f"{_percent(used, capacity)} % of the space for others is used.")
 

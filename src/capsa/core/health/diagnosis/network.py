@@ -61,7 +61,7 @@ def check_port(address: str, *, problem: str) -> Finding:
             "port",
             Level.ERROR,
             f"The node cannot listen on {address}: {problem}.",
-            at_terminal("Stop the program that uses this port, or choose another port with `capsa up --listen`."),
+            at_terminal("Stop the program that uses this port, or choose another port with `capsa up --listen URL`."),
         )
     return Finding("port", Level.OK, f"The node can listen on {address}.")
 
@@ -406,8 +406,8 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
                 "Two copies of a data directory were in use, and both changed its catalog "
                 f"({count_of(forks, 'device')}).",
                 advise(
-                    "The next `capsa put` there merges the changes, so that nothing is lost. Use only one copy from "
-                    "now on."
+                    "The next `capsa put PATH` there merges the changes, so that nothing is lost. Use only one "
+                    "copy from now on."
                 ),
             )
         )

@@ -8,6 +8,7 @@ import { icon as draw } from "./icons.js";
 import { localCopyCard } from "./localcopy.js";
 import { allowUnattended } from "./passphrase.js";
 import { copiesCard, progressLines } from "./progress.js";
+import { followRemedy } from "./remedies.js";
 import { jobLines, openRestore } from "./restore.js";
 import { runsChart } from "./runs.js";
 import { targetCards, targetJobs, withSpace } from "./targets.js";
@@ -38,8 +39,8 @@ function warnings(here, toDo, node) {
   const active = here.folders.some(({ state }) => state !== "stopped");
   const warning = (text, label, work) => h("div", { class: "sheet heed" }, draw("warning"), h("p", {}, text), label && button(label, doing(work)));
   return [
-    here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was intended", () => call("POST", "/local/backups/meant")),
-    here.lost_catalogs !== "" && warning(`${here.lost_catalogs} If a disk or a bucket has the missing backups, add it below.`, "Accept the loss", () => call("POST", "/local/backups/acknowledge-lost-catalogs")),
+    here.changes !== "" && warning(`${here.changes} If you did not mean that, restore the folder from an earlier day.`, "That was intended", () => followRemedy({ action: "acknowledge" })),
+    here.lost_catalogs !== "" && warning(`${here.lost_catalogs} If a disk or a bucket has the missing backups, add it below.`, "Accept the loss", () => followRemedy({ action: "acknowledge", arguments: ["--lost-catalogs"] })),
     active && !here.unattended && warning("Backups will stop when your keys lock.", "Let capsa unlock my keys …", allowUnattended),
     active && !toDo.starts_alone && (toDo.can_start_alone ? warning("Backups are made only while capsa runs.", "Start with this computer", () => call("POST", "/service", { node }))
       : warning("Backups are made only while capsa runs. Open it whenever you start this computer.")),

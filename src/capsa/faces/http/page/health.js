@@ -1,9 +1,10 @@
-// One sentence on top of every page: whether the files are safe, at whose homes, and what to do.
+// The banner on top of every page: where the files are safe, or else what is wrong and how to fix it.
 
 import { call } from "./api.js";
 import { h } from "./dom.js";
 import { follow } from "./events.js";
 import { icon } from "./icons.js";
+import { remedyButton } from "./remedies.js";
 import { queue } from "./uploads.js";
 import { day } from "./words.js";
 
@@ -17,18 +18,19 @@ const LOOKS = {
 const EVERY_MS = 15000;
 const WORKING_MS = 3000;
 const PAUSE_MS = 1000;
-const UPLOADING = { safety: "working", sentence: "Files are being stored.", advice: "Keep this page open." };
+const bannerOf = (safety, text) => ({ safety, messages: text ? [{ text, buttons: [] }] : [] });
+const UPLOADING = bannerOf("working", "Files are being stored. Keep this page open.");
 const SILENT = "The node on this computer does not answer: nothing is kept safe now.";
 
-// The place where the advice can be followed.
-const placeFor = ({ advice, others }) => advice?.includes("under First steps") ? "#/welcome/" : others === 0 ? "#/backups/" : "#/network/";
+const messageRow = ({ text, buttons }, addition) =>
+  h("div", { class: "message" }, h("p", {}, text, addition), buttons.length > 0 && h("p", { class: "actions" }, buttons.map(remedyButton)));
 
-// Keep the sentence in `place` true for as long as the page is open.
+// Keep the banner in `place` true for as long as the page is open.
 export function showHealth(place) {
   let shown = "";
   let timer = 0;
   let asking = false;
-  let told = { safety: "", sentence: "" };
+  let told = bannerOf("", "");
   let stored = 0; // counts up whenever the uploads change: an answer that was asked for before is outdated
   let heard = 0;
 
@@ -38,10 +40,10 @@ export function showHealth(place) {
     asking = true;
     const asked = stored;
     try {
-      told = await call("GET", "/health");
+      told = await call("GET", "/health/banner");
     } catch (problem) {
       const sentence = problem.status === 401 ? "" : problem.status ? problem.message : SILENT;
-      told = { safety: "risk", sentence };
+      told = bannerOf("risk", sentence);
     }
     heard = asked;
     asking = false;
@@ -52,14 +54,15 @@ export function showHealth(place) {
   // The node does not know of files that wait in this browser.
   function show() {
     const uploading = (queue.left || heard !== stored) && ["safe", "empty"].includes(told.safety);
-    const { safety, sentence, advice } = uploading ? UPLOADING : told;
-    const text = advice ? `${sentence} ${advice}` : sentence;
-    if (shown === safety + text + told.drilled) return;
-    shown = safety + text + told.drilled;
+    const banner = uploading ? UPLOADING : told;
+    if (shown === JSON.stringify(banner)) return;
+    shown = JSON.stringify(banner);
+    const { safety, messages: [first, ...further] } = banner;
     const drill = told.drilled && safety === "safe" && h("small", { class: "quiet" }, ` A trial recovery passed on ${day(told.drilled)}.`);
     const [look, picture] = LOOKS[safety] ?? LOOKS.risk;
-    place.replaceChildren(...(sentence
-      ? [h("a", { class: `health ${look}`, href: placeFor(told), "data-safety": safety }, icon(picture), h("span", {}, text, drill))]
+    place.replaceChildren(...(first
+      ? [h("div", { class: `health ${look}`, "data-safety": safety }, icon(picture),
+        h("div", {}, messageRow(first, drill), further.map((one) => messageRow(one))))]
       : []));
   }
 

@@ -6,7 +6,6 @@ import asyncio
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.desktop.backups import (
@@ -23,7 +22,6 @@ from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
 from capsa.api.schedule.retention import RetentionPreview
-from capsa.core.text.advice import plain_message
 from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.restorations import RestoreJob
 from capsa.faces.http.routes.recovery import Folder, restorations_of
@@ -94,8 +92,7 @@ async def get_local_folder(call: Call, query: LocalPath) -> LocalFolder:
 @routes.add("GET", _BACKUPS, local=True)
 async def get_local_backups(call: Call) -> LocalBackups:
     """List this computer's backups."""
-    found = await list_local_backups(await call.connection(keys=False))
-    return replace(found, folders=tuple(replace(one, problem=plain_message(one.problem)) for one in found.folders))
+    return await list_local_backups(await call.connection(keys=False))
 
 
 @routes.add("POST", f"{_BACKUPS}/preview", local=True)

@@ -14,7 +14,6 @@ from starlette.responses import Response, StreamingResponse
 from capsa.api.health.status import Status
 from capsa.api.health.verdict import Health
 from capsa.api.results import Balance, Loss, Peer
-from capsa.core.text.advice import plain_advice, plain_message
 from capsa.faces.http.operations import Call, Routes, is_from_page
 
 BEAT_SECONDS: Final = 15.0
@@ -51,7 +50,7 @@ async def judge_files(call: Call) -> Health:
     health = await call.client.health()
     if not is_from_page(call.request):
         return health
-    return replace(health, sentence=plain_message(health.sentence), advice=plain_advice(health.advice))
+    return replace(health, advice=next((one.advice.web for one in health.notices if one.advice), ""))
 
 
 @routes.add("GET", "/api/v1/peers")

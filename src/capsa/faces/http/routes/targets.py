@@ -107,14 +107,14 @@ async def add_target(call: Call, body: NewTarget) -> AddedTarget:
     place, service = body.read()
     added = await call.client.add_target(place, name=body.name, bin_days=body.bin_days, **service)
     with suppress(BusyError):  # it was added before
-        _begin_sync(call, added.target.id, check=False)
+        begin_sync(call, added.target.id, check=False)
     return added
 
 
 @routes.add("POST", f"{_TARGETS}/sync", status=202, local=True)
 async def sync_target(call: Call, body: TargetToSync) -> TargetJob:
     """Begin to update a target."""
-    return _begin_sync(call, await _id_of(call, body.name), check=body.check)
+    return begin_sync(call, await _id_of(call, body.name), check=body.check)
 
 
 @routes.add("POST", f"{_TARGETS}/remove", status=202, local=True)
@@ -162,7 +162,9 @@ async def get_target_space(call: Call) -> TargetSpaces:
     return TargetSpaces(await meter.measure(await ask_targets(await call.connection(keys=False))))
 
 
-def _begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
+def begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
+    """Start the job that updates a target, and reads all of it first if `check` is set."""
+
     async def work(count: Callable[[int], None]) -> str:
         [update] = await call.client.sync_targets(target, check=check, progress=count)
         if update.state != "current":

@@ -11,6 +11,7 @@ from functools import partial
 from itertools import count
 from typing import Final
 
+from capsa.advice import Remedy
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog.listing import list_files
 from capsa.api.copies.reconciliation import repair_copies
@@ -194,7 +195,8 @@ class Ending:
             await cast.command(how, self._release_if_advised)
 
     async def _release_if_advised(self, connection: HomeConnection) -> None:
-        if any("--release-unneeded" in one.advice for one in await sync_targets(connection)):
+        release = Remedy("repair", ("--release-unneeded",))
+        if any(release in one.full_advice.remedies for one in await sync_targets(connection)):
             await repair_copies(connection, release_unneeded=True)
 
     async def _repair_at(self, home: str) -> None:

@@ -11,12 +11,13 @@ wrong, friends take turns being online, and one may store in a bucket.
 Five in twelve seeds are about targets instead, and are lived by `capsa.testing.swarm.targets`.
 
 Begin with `plans`; `life` carries one out, by `files`, `backups`, `upkeep`, `conditions`, `troubles` and `thief`.
-Four rules hold capsa to what it told the owner:
+Five rules hold capsa to what it told the owner:
 
 - `restores`: every snapshot that is listed, and not reported as damaged, restores exactly.
 - `restores`: if the status is green, that also holds on a new computer after the loss of this one. `verdicts` checks
   every other green status against the disks.
 - `ending`: once the faults have ended, one backup and repair make the status green, or they name what is lost.
+- `remedies`: where a backup and a repair are not enough, the remedies that the status recommends make it green.
 - `clearance`: after everything is removed and the bins have expired, the holders are nearly empty.
 
 For the other rules, an `oracle` sees all disks, without asking any node:

@@ -4,30 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import random
-import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
+from capsa.advice import Advice
 from capsa.api.backup.order import BackupSummary
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
-from capsa.api.health.acknowledgement import acknowledge
-from capsa.api.health.verdict import Assessment, assess
+from capsa.api.health.verdict import Assessment, Health, assess
 from capsa.api.home.connection import HomeConnection
-from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.schedule.backups import store_settings
-from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.catalog.heads import newest
 from capsa.core.health.diagnosis.findings import Level
 from capsa.core.health.files import Safety
-from capsa.core.health.sentences import SECOND_COPY
-from capsa.core.ids import format_id
+from capsa.core.health.lost_catalogs import LOST_CATALOG
 from capsa.errors import CapsaError
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
@@ -36,9 +32,10 @@ from capsa.testing.swarm.years.cast import Cast, Command, now
 from capsa.testing.swarm.years.files import KEYS, OBJECTS, Files
 from capsa.testing.swarm.years.oracle import id_of
 from capsa.testing.swarm.years.plans import Feature, Seen
+from capsa.testing.swarm.years.remedies import RemedyFollower
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.swarm.years.troubles import Troubles
-from capsa.testing.swarm.years.upkeep import Upkeep
+from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
 from capsa.testing.swarm.years.verdicts import Verdicts
 
 _PATIENCE_SECONDS: Final = 400.0
@@ -46,8 +43,6 @@ _LAG_SECONDS: Final = 3600.0
 """After which a node tells the owner's other computers that a backup works again."""
 _OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
 """Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
-_LATE_BACKUP: Final = re.compile(r"capsa restore FOLDER --at (\w+) -o DIR', then run 'capsa acknowledge FOLDER")
-_LOST_TARGET: Final = re.compile(r"if it is permanently gone, run: capsa target remove (\w+)")
 _LOSS_SHARE: Final = 0.2
 """Of the lives, how many end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
@@ -76,6 +71,7 @@ class Ending:
         self._upkeep = upkeep
         self._restores = restores
         self._chance = random.Random(cast.plan.seed)
+        self._owner = RemedyFollower(cast, troubles, upkeep, restores, self._chance)
 
     async def check(self) -> bool:
         """Raise a `ViolationError` unless all ends well; return whether the owner has a computer left."""
@@ -162,7 +158,8 @@ class Ending:
         await self._backups.by_hand(Command(home), self._chance, change=False)
         done = self._backups.results.get(home)
         may_be_paused = self._backups.has_inherited(home)
-        if may_be_paused and isinstance(done, CapsaError) and "capsa resume" in done.hint:  # the owner does that
+        advised = [remedy.action for remedy in done.advice.remedies] if isinstance(done, CapsaError) else []
+        if may_be_paused and "resume" in advised:
             await self._backups.settle(home, self._chance)
             await self._backups.by_hand(Command(home), self._chance, change=False)
             done = self._backups.results.get(home)
@@ -175,33 +172,15 @@ class Ending:
         status = await self._cast.command(Command(home), partial(assess, patience=None))
         if not isinstance(status, Assessment):
             return f"{home} gives no status: {status!r}"
-        await self._add_copy_if_advised(home, status.verdict.advice)
         for finding in status.verdict.findings:
-            await self._forget_target_if_advised(home, finding.remedy)
+            if finding.name not in _OTHER_REMEDIES:
+                await self._owner.follow(home, Advice.of(finding.advice).remedies)
         left = [one for one in status.verdict.findings if one.level is not Level.OK and one.name not in _OTHER_REMEDIES]
         return f"repair named no loss, and {home} says {left[0].message!r}" if left else ""
 
-    async def _add_copy_if_advised(self, home: str, advice: str) -> None:
-        """Ask for a second copy if a computer has the only one that was asked for: it must not be green till then."""
-        cast = self._cast
-        if advice == SECOND_COPY.text and Feature.NO_LOCAL_COPY in cast.plan.features:
-            if len(cast.friends) < 2:
-                await self._troubles.invite(Command(home), self._chance)
-            if await cast.command(Command(home), _wanted_copies) == 1:
-                await self._upkeep.change_copies(Command(home), self._chance)
-
-    async def _forget_target_if_advised(self, home: str, advice: str) -> None:
-        """Forget the target of a lost computer, as the others have given it up: it must not be green till then."""
-        if not (named := _LOST_TARGET.search(advice)):
-            return
-
-        async def forget(connection: HomeConnection) -> None:
-            async def unlocked() -> HomeConnection:
-                return connection
-
-            await stop_using_target(connection, named[1], unlocked)
-
-        await self._cast.command(Command(home), forget)
+    async def _follow_advice(self, home: str, health: Health | None) -> None:
+        for notice in health.notices if health else ():
+            await self._owner.follow(home, notice.advice.remedies)
 
     async def _accept_lost_catalogs(self, home: str) -> None:
         """Check that a catalog is lost, as a repair has said, and that the status agrees; then acknowledge that."""
@@ -214,19 +193,10 @@ class Ending:
             if health is not None and health.safety in (Safety.SAFE, Safety.EMPTY):
                 violated(Invariant.LOSS_TOLD, f"a catalog is lost, and {home} says {health!r}")
         cast.tell(f"{home} accepts the loss of a catalog")
-        await cast.command(Command(home), acknowledge_lost_catalogs)
-
-    async def _fetch_late_backup_if_advised(self, home: str, advice: str) -> None:
-        """Restore a lost computer's backup that has turned up after an earlier one was restored, and acknowledge it."""
-        cast = self._cast
-        if not (named := _LATE_BACKUP.search(advice)):
-            return
-        listed = await cast.command(Command(home), list_snapshots)
-        lost = {format_id(cast.node(one)) for one in cast.revoked}
-        for snapshot in listed if isinstance(listed, list) else ():
-            if snapshot.id.startswith(named[1]) and snapshot.device in lost:
-                await self._restores.check(home, snapshot, Invariant.SNAPSHOTS_RESTORE)
-                await cast.command(Command(home), partial(acknowledge, folder=snapshot.prefix))
+        status = await cast.command(Command(home), partial(assess, patience=None))
+        for finding in status.verdict.findings if isinstance(status, Assessment) else ():
+            if finding.name == LOST_CATALOG:
+                await self._owner.follow(home, Advice.of(finding.advice).remedies, may_accept_loss=True)
 
     # --- what the plan destroyed
 
@@ -315,7 +285,7 @@ class Ending:
             due = home == self._cast.living[-1] or home in self._verdicts.drilled
             if due and not await self._verdicts.drill(Command(home), self._chance):
                 health = await self._verdicts.ask(home, locked=False)
-                await self._add_copy_if_advised(home, health.advice if health else "")
+                await self._follow_advice(home, health)
                 return f"{home} fails it: {self._verdicts.missed!r}"
         return ""
 
@@ -325,16 +295,14 @@ class Ending:
             for locked in (False, True):
                 health = await self._verdicts.ask(home, locked=locked)
                 if health is None or health.safety is not Safety.SAFE:
-                    await self._add_copy_if_advised(home, health.advice if health else "")
-                    await self._forget_target_if_advised(home, health.advice if health else "")
-                    await self._fetch_late_backup_if_advised(home, health.advice if health else "")
+                    await self._follow_advice(home, health)
                     return f"with {'locked' if locked else 'open'} keys, {home} says {health!r}"
         return ""
 
     async def _short(self) -> str:
         """Describe a file that lacks copies, if there is one."""
         cast = self._cast
-        copies = await cast.command(Command(cast.living[-1]), _wanted_copies)
+        copies = await cast.command(Command(cast.living[-1]), wanted_copies)
         if not isinstance(copies, int):
             return f"{cast.living[-1]} does not tell the number of copies: {copies!r}"
         disks = [cast.knowledge(home).blocks for home in cast.members]
@@ -344,10 +312,6 @@ class Ending:
             if found < (wanted := copies + (not is_remote)):
                 return f"{version.key} is on {found} disks, and wanted on {wanted}"
         return ""
-
-
-async def _wanted_copies(connection: HomeConnection) -> int:
-    return connection.facts.copies
 
 
 async def _eventually(invariant: Invariant, fault: Callable[[], Awaitable[str]]) -> None:

@@ -42,16 +42,21 @@ class Upkeep:
         done = await self._cast.command(how, partial(compact, puts=chance.random() < 0.5))
         return isinstance(done, Compaction) and done.rewritten > 0
 
-    async def change_copies(self, how: Command, chance: random.Random) -> bool:
-        """Run `copies 2` where one copy is wanted, else `copies 1`."""
+    async def change_copies(self, how: Command, chance: random.Random, number: int | None = None) -> bool:
+        """Run `copies` with a number; by default with 2 where one copy is wanted, and else with 1."""
         cast = self._cast
 
         async def work(connection: HomeConnection) -> bool:
             before = connection.facts.copies
-            after = (await set_copies(connection, 2 if before == 1 else 1)).copies
+            after = (await set_copies(connection, number or (2 if before == 1 else 1))).copies
             cast.copies.add(after)
             if after < before:
                 self._book.lower_copies(after + 1)
             return True
 
         return await cast.command(Command(how.home), work) is True
+
+
+async def wanted_copies(connection: HomeConnection) -> int:
+    """Return the owner's number of remote copies."""
+    return connection.facts.copies

@@ -1,0 +1,82 @@
+"""The simulated owner follows the remedies that capsa recommends, with exactly the arguments that they name.
+
+Nothing else in a life ends the warnings that these remedies are for. So if a remedy is missing, has wrong arguments or
+does not help, the status never becomes green, and the life fails.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from functools import partial
+
+from capsa.advice import Remedy
+from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.warnings import Topic
+from capsa.api.home.connection import HomeConnection
+from capsa.api.schedule.targets import stop_using_target
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.core.ids import format_id
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.years.cast import Cast, Command
+from capsa.testing.swarm.years.plans import Feature
+from capsa.testing.swarm.years.restores import Restores
+from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
+
+
+class RemedyFollower:
+    """Carries out advice at one of the owner's computers."""
+
+    def __init__(
+        self, cast: Cast, troubles: Troubles, upkeep: Upkeep, restores: Restores, chance: random.Random
+    ) -> None:
+        self._cast = cast
+        self._troubles = troubles
+        self._upkeep = upkeep
+        self._restores = restores
+        self._chance = chance
+
+    async def follow(self, home: str, remedies: Sequence[Remedy], *, may_accept_loss: bool = False) -> None:
+        """Follow the remedies of one piece of advice, unless that would only hide a fault of capsa.
+
+        So the owner never lowers the number of copies, and accepts a loss only if the oracle has confirmed it.
+        """
+        match [remedy.words for remedy in remedies]:
+            case [("copies", number)]:
+                await self._raise_copies(home, int(number))
+            case [("target", "add", *_), ("target", "remove", target)]:  # the disk was lost with its computer
+                await self._forget_target(home, target)
+            case [("restore", _, "--at", snapshot, *_), ("acknowledge", _)]:
+                await self._fetch_late_backup(home, snapshot)
+            case [*_, ("acknowledge", "--lost-catalogs")] if may_accept_loss:
+                await self._cast.command(Command(home), partial(acknowledge, topics=[Topic.LOST_CATALOGS]))
+
+    async def _raise_copies(self, home: str, number: int) -> None:
+        """Ask for more copies, which is only needed if a backup without a local copy has left a single one."""
+        cast, how = self._cast, Command(home)
+        if Feature.NO_LOCAL_COPY not in cast.plan.features:
+            return
+        if len(cast.friends) < number:
+            await self._troubles.invite(how, self._chance)
+        if isinstance(before := await cast.command(how, wanted_copies), int) and before < number:
+            await self._upkeep.change_copies(how, self._chance, number)
+
+    async def _forget_target(self, home: str, target: str) -> None:
+        async def forget(connection: HomeConnection) -> None:
+            async def unlocked() -> HomeConnection:
+                return connection
+
+            await stop_using_target(connection, target, unlocked)
+
+        await self._cast.command(Command(home), forget)
+
+    async def _fetch_late_backup(self, home: str, snapshot_id: str) -> None:
+        """Restore a lost computer's backup that has turned up after an earlier one was restored, and acknowledge it."""
+        cast = self._cast
+        listed = await cast.command(Command(home), list_snapshots)
+        lost = {format_id(cast.node(one)) for one in cast.revoked}
+        for snapshot in listed if isinstance(listed, list) else ():
+            if snapshot.id.startswith(snapshot_id) and snapshot.device in lost:
+                await self._restores.check(home, snapshot, Invariant.SNAPSHOTS_RESTORE)
+                await cast.command(Command(home), partial(acknowledge, folder=snapshot.prefix))
