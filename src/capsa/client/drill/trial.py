@@ -19,6 +19,7 @@ from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read
 from capsa.client.catalog.recovery import OWN_FILES, hear_elsewhere
 from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.copies.replication import locate_versions
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.drill.link import DrillLink, Turn
 from capsa.client.gets.reader import Discard, FileReader
@@ -225,7 +226,7 @@ class Trial:
         version, source, parts = piece
         sink = Discard()
         reason = await self._fetch(version, parts, sink)
-        if reason is Outcome.LOST and source in self._awaited:
+        if reason is Outcome.LOST and (source in self._awaited or await self._awaits_other_target(version)):
             reason = Outcome.WAITING
         elif reason is Outcome.LOST and not self._target:
             [copies] = await ask_copies(self._link, [version], home=self._owner.device, prove=False)
@@ -239,6 +240,11 @@ class Trial:
                 self._lost.append(version)
                 self.suspects[version.page_id.hex()] = min(sink.place, max(0, version.size - 1))
             self._miss(Miss(version.key, reason, self._snapshots.get(source, "")))
+
+    async def _awaits_other_target(self, version: VersionEntry) -> bool:
+        """Whether a version is still to be copied from another target, as after a recovery from that target."""
+        [places] = await locate_versions(self._link, [version], home=self._device)
+        return places.is_only_on_targets and not (self._target and self._target.id in places.targets)
 
     async def _fetch(self, version: VersionEntry, parts: Sequence[range], sink: Discard) -> Outcome:
         mark = mark_of(version, *(place for part in parts for place in (part.start, part.stop)))

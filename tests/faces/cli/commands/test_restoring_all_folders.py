@@ -11,7 +11,7 @@ from capsa.faces.cli import main
 from capsa.faces.cli.commands import recover, resume, target
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.removable_disks import ann
-from tests.faces.cli.commands.target_owner import files_of
+from tests.faces.cli.commands.target_owner import files_of, objects_of
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -158,6 +158,20 @@ def test_a_person_is_asked_before_an_inherited_target_is_used(ann, old, typed):
     assert f"recorded the target {second}." in typed("target", "add", second, code=7)
     assert files_of(second) == before
     typed("target", "add", second, answer="y")
+
+
+def test_a_drill_does_not_call_lost_what_is_still_to_be_copied_from_the_disk(ann):
+    ann.backup("--to", ann.usb)
+    ann.recover(ann.usb, "--replaces", "Ann")
+    plug_in = ann.unplug(ann.usb)
+    ann("target", "add", second := ann.disk("second"), code=1)
+    assert ann("drill", code=4).last["outcome"] == "waiting"
+    plug_in()
+    ann("target", "sync")
+    ann("drill")
+    for path in objects_of(second):
+        path.write_bytes(bytes(path.stat().st_size))
+    ann("drill", code=5)
 
 
 def test_two_backups_of_one_path_are_not_mixed(ann, old, log_in):
