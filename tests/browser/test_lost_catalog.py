@@ -42,5 +42,7 @@ def test_the_status_is_green_only_after_the_loss_is_accepted(site, open_page):
     expect(accept).to_be_visible(timeout=60_000)
     check_accessible(page)
     accept.click()
+    expect(page.get_by_role("dialog")).to_contain_text("revoked computer Ann")
+    page.get_by_role("dialog").get_by_role("button", name="Acknowledge").click()
     expect(accept).to_be_hidden(timeout=60_000)
     expect(health).to_have_attribute("data-safety", "safe", timeout=60_000)

@@ -95,7 +95,7 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
     assert page.evaluate(_PLAN) == []
 
     assert site.file("PUT", "photo.jpg", os.urandom(2_000_000)).json["copies"]["durable"] == 4
-    standing = page.locator("#standing a")
+    standing = page.locator(".health")
     expect(standing).to_have_text("Your file is safe at Ben's, Cleo's and Dora's.", timeout=60_000)
     expect(standing).to_have_attribute("data-safety", "safe")
 

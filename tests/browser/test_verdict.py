@@ -40,3 +40,20 @@ def test_the_sentence_follows_uploads_backups_and_the_partner(site, partner, ope
     site.file("PUT", "late.txt", b"late", "?wait=false")
     expect(health).to_contain_text("One new file waits for it.", timeout=60_000)
     expect(health).to_have_attribute("data-safety", "working")
+
+
+def test_the_banner_names_a_warning_and_asks_before_its_button_ends_it(site, open_page):
+    (record := site.home / "drill.json").write_text("<b>damaged")
+    page = open_page()
+    health, dialog = page.locator(".health"), page.get_by_role("dialog")
+    expect(health).to_contain_text("record of drills cannot be read", timeout=60_000)
+    expect(health).not_to_contain_text("capsa acknowledge")
+    check_accessible(page)
+    for answer in ("Cancel", "Acknowledge"):
+        health.get_by_role("button", name="Acknowledge").click()
+        expect(dialog).to_contain_text("drill.json")
+        assert record.exists()
+        dialog.get_by_role("button", name=answer).click()
+    expect(health).to_have_attribute("data-safety", "empty", timeout=60_000)
+    health.get_by_role("link", name="Add a disk").click()
+    expect(page.get_by_role("heading", name="Disks and cloud storage")).to_be_visible()

@@ -24,8 +24,8 @@ pytestmark = pytest.mark.gate
 SOURCE = Path(str(files("capsa")))
 COMMAND = rf"(?<![\w./-])capsa (?:--home \S+ )?(?:{'|'.join(SUMMARIES)})\b"
 OPTION = r"(?<![\w-])--[a-z]{2}"
-NUMBERS = {"N", "number"}
-"""The placeholders and fields whose values the parser itself converts."""
+SAMPLES = {"N": "2", "number": "2", "what": "deleted"}
+"""Values for the placeholders and fields that the parser itself checks."""
 
 
 def name_of(node):
@@ -77,7 +77,7 @@ def advice_with(name):
         given = {keyword.arg: keyword.value for keyword in call.keywords}
         web = template_of(place, given.pop("web")) if "web" in given else None if name_of(call) == "advise" else ""
         fields = re.findall(r"\{(\w+)", f"{template} {web}") if None in given else given
-        yield place, advise(template, web, **{field: 2 if field in NUMBERS else name for field in fields})
+        yield place, advise(template, web, **{field: SAMPLES.get(field, name) for field in fields})
 
 
 @cache
@@ -85,7 +85,7 @@ def parsed(command):
     """Return the values that the parser reads from a command line, or else its objection."""
     with suppress(SystemExit):  # --help
         try:
-            options = parse(["2" if word in NUMBERS else word for word in shlex.split(command)[1:]])
+            options = parse([SAMPLES.get(word, word) for word in shlex.split(command)[1:]])
         except UsageError as error:
             return error.message
         return [str(one) for value in vars(options).values() for one in (value if type(value) is list else [value])]

@@ -34,9 +34,10 @@ from capsa.core.keystore.key_file import (
 )
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
-from capsa.core.snapshots.moments import parse_moment, show_moment
+from capsa.core.snapshots.moments import parse_moment
 from capsa.core.text.armour import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE, armour
 from capsa.core.text.charsets import decode_text
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError
 from capsa.faces.cli.output import safe_line
 from capsa.faces.kit_page import kit_page

@@ -17,7 +17,7 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.members.features import said_features
 from capsa.core.members.roster import Roster
 from capsa.core.messages import OldHeads
-from capsa.core.snapshots.moments import show_moment
+from capsa.core.text.times import show_moment
 from capsa.errors import NotFoundError, UnknownKindError
 
 _DAY_SECONDS: Final = 86400

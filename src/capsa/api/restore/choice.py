@@ -42,10 +42,10 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.lineage import vector_of
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import join
+from capsa.core.text.times import show_moment
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 NAMED_MAX: Final = 10

@@ -58,9 +58,9 @@ from capsa.core.backups import (
 from capsa.core.files.names import is_sound, last_part
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.runs import PINNED, RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.times import show_moment
 from capsa.platform.machine.paths import typed_path
 
 RESUME_LOCK: Final = "resume.lock"

@@ -86,10 +86,10 @@ from capsa.core.files.restore_paths import UNFINISHED, Selection
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.snapshots.selector import ID_SHOWN, OUTSIDE_BACKUP
 from capsa.core.text.quantities import count_of, join
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.platform.machine.paths import is_share
 from capsa.platform.status import read_status
@@ -479,7 +479,7 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[Hint]:
         yield (
             f"Not restored: {files}. Such files are stored, but are not in the last complete backup: they were "
             "stored after it, or left out of it, for example by a new exclude pattern."
-        ) + at_terminal("`capsa get` downloads them, and `capsa rm` removes them.")
+        ) + at_terminal("`capsa get` downloads them, and `capsa rm PATH` removes them.")
 
 
 def _listed(keys: Sequence[str], count: int) -> str:

@@ -9,10 +9,10 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.core.schedule import FolderRule
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import describe_rules, forgotten_by_next_backup
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
+from capsa.core.text.times import show_moment
 
 _NAMED_MAX: Final = 5
 

@@ -24,9 +24,9 @@ from capsa.core.control.targets import TargetAddress, Task
 from capsa.core.ids import BlockId
 from capsa.core.members.cards import ContactCard
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.text.quantities import count_of, show_age
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, HomeInUseError, NotFoundError, RefusedError, UsageError
 from capsa.runtime import loop_time
 from capsa.stores.bucket.base import FOLDER

@@ -18,11 +18,10 @@ from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Ta
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, make_card
 from capsa.core.signatures import decode_signed
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
 from capsa.core.text.quantities import count_of, show_age
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import read_descriptor

@@ -15,7 +15,7 @@ from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.listing import pages_of, versions_on
-from capsa.core.snapshots.moments import show_moment
+from capsa.core.text.times import show_moment
 from capsa.errors import IncompleteError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 

@@ -22,7 +22,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import FindOldHeads, FindReleased, ReleasedFound
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, OldHeads
-from capsa.core.snapshots.moments import show_moment
+from capsa.core.text.times import show_moment
 from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 

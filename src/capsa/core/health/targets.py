@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.advice import Hint, advise, at_terminal
+from capsa.advice import Hint, advise
 from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -126,7 +126,7 @@ def advise_other_disk(lines: Sequence[TargetLine]) -> Hint:
     """
     if not (names := [line.name for line in lines if not line.updated]):
         return ""
-    return at_terminal(
+    return advise(
         "A disk other than {names} may have the missing data: run `capsa recover --from DISK`.", names=join(names)
     )
 

@@ -9,7 +9,8 @@ from itertools import pairwise
 from typing import Final, Protocol, TypeVar
 
 from capsa.advice import Hint, advise, at_terminal
-from capsa.core.snapshots.moments import EXAMPLES, parse_moment, parse_period, show_moment
+from capsa.core.snapshots.moments import EXAMPLES, parse_moment, parse_period
+from capsa.core.text.times import show_moment
 from capsa.errors import NotFoundError, UsageError
 
 _LATEST: Final = ("latest", "newest", "now")

@@ -75,8 +75,8 @@ def note_covered(asked: str, covered: Sequence[str], screen: Screen) -> None:
 
 def name_snapshot(snapshot: Snapshot) -> str:
     """Return what follows the word 'snapshot' in a sentence: its name, its time and its id."""
-    from capsa.core.snapshots.moments import show_moment
     from capsa.core.snapshots.selector import ID_SHOWN
+    from capsa.core.text.times import show_moment
 
     name = f" {one_line(snapshot.name)!r}" if snapshot.name else ""
     return f"{name} of {show_moment(snapshot.created.timestamp())} ({snapshot.id[:ID_SHOWN]})"

@@ -406,7 +406,7 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
                 "Two copies of a data directory were in use, and both changed its catalog "
                 f"({count_of(forks, 'device')}).",
                 advise(
-                    "The next `capsa put PATH` there merges the changes, so that nothing is lost. Use only one "
+                    "The next backup or `capsa put PATH` there merges the changes, so that nothing is lost. Use only one "
                     "copy from now on."
                 ),
             )

@@ -7,7 +7,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.advice import at_terminal
+from capsa.advice import advise, at_terminal
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Acknowledged, Topic, find_unreadable_records
 from capsa.api.home.connection import HomeConnection
@@ -24,7 +24,6 @@ from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, is_terminal, one_line
 from capsa.faces.cli.start import at_home
-from capsa.shell import quote
 
 EXPLANATION: Final = (
     "If at least half of your files, and more than twenty, are removed or changed within a day or two, 'capsa status' "
@@ -132,9 +131,10 @@ async def _accept_changes(options: Namespace, screen: Screen) -> None:
         screen.say(f"Resolved {count_of(conflicts, 'conflict')}: the current versions stay, and no version is removed.")
     for one in theirs:
         stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
-        screen.note(f"{stays} Run 'capsa acknowledge' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
+        remedy = advise("Run `capsa acknowledge` there or, if it is lost, `capsa forget {id}`.", id=one.id[:ID_SHOWN])
+        screen.note(f"{stays} {remedy}")
     for folder in dict.fromkeys(one.prefix for one in late):
-        command = f"capsa acknowledge {quote(folder)}"
+        command = advise("`capsa acknowledge {folder}`", folder=folder)
         screen.note(one_line(f"{folder} has a late backup, which only this command acknowledges: {command}"))
     for warning in warn_of_lost_catalogs(lost):
         screen.note(one_line(warning))

@@ -27,10 +27,10 @@ from capsa.api.targets.tasks import AddedTarget
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.files.names import last_part
 from capsa.core.schedule import LOCAL_COPY
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, NoSpaceError, UsageError
 from capsa.faces.cli.commands.forget import add_rules, rules_of
 from capsa.faces.cli.commands.resume import show_resumption

@@ -24,8 +24,8 @@ from capsa.api.schedule.resume import (
     resume_backup,
 )
 from capsa.core.backups import advise_restore, describe_pinned
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, LostConnectionError, RefusedError, UsageError
 from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress

@@ -8,9 +8,9 @@ from typing import Final
 from capsa.api.files.remove import Removal
 from capsa.api.results import FailedFile, RemovedFile
 from capsa.api.snapshots.forget import ShownKeys
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.record import SHARED
 from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.line_buffer import gathering

@@ -17,9 +17,8 @@ from capsa.core.files.names import spellings
 from capsa.core.health.targets import advise_check, advise_other_disk
 from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots import selector
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, join, show_size
-from capsa.core.text.times import MOMENT_WIDTH
+from capsa.core.text.times import MOMENT_WIDTH, show_moment
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.start import at_home

@@ -12,9 +12,9 @@ from capsa.api.copies.verification import CopyReport, VerifiedVersion
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import Copies
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
-from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
+from capsa.core.text.times import show_moment
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
