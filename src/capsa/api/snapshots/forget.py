@@ -54,6 +54,8 @@ class SnapshotChoice(Struct, frozen=True):
     names: Sequence[str] = ()
     folder: Spellings = ()
     own: bool = False
+    forgettable: Set[str] | None = None
+    """If given, keep rules judge all chosen snapshots, but forget only those with these ids."""
 
 
 class ForgetResult(Struct, frozen=True):
@@ -96,6 +98,8 @@ async def forget_snapshots(
     judged: Sequence[KeptSnapshot[StoredSnapshot]] = [KeptSnapshot(one, ()) for one in chosen]
     if keep is not None:
         judged = await _judge(connection, keep, chosen, found, computer)
+    if (ids := choice.forgettable) is not None:
+        judged = [one for one in judged if one.snapshot.id in ids]
     kept = {one.snapshot.id for one in judged if one.reasons}  # two computers may have rewritten one snapshot
     going = [one.snapshot for one in judged if one.snapshot.id not in kept]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0

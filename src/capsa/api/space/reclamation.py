@@ -9,9 +9,11 @@ from msgspec import Struct
 from capsa.advice import advise
 from capsa.api.backup.targets import is_calm
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.api.snapshots.notes import HomeNotes, lock_of, snapshots_turn
 from capsa.api.space.survey import SpaceSurvey, SurveyedFolder, VersionGroup
 from capsa.client.catalog.versions import version_id
@@ -37,9 +39,11 @@ class Reclamation(Struct, frozen=True):
     size: int
     """The most bytes that this frees in each copy."""
     not_on_disk: int
-    """How many of the excluded or deleted files are not in the folder on the disk, so that their last copies go."""
+    """How many of the files have no current version afterwards, and are not in the folder on the disk either."""
     snapshots: tuple[str, ...]
-    """The ids of the snapshots that are rewritten or, for `OLDER`, forgotten."""
+    """The ids of the snapshots that show the versions."""
+    forgets: bool
+    """Whether those snapshots are forgotten, and not rewritten. Then `versions` has all else that only they show."""
 
 
 async def find_folder(connection: HomeConnection, typed: str) -> SurveyedFolder:
@@ -62,7 +66,9 @@ async def plan_reclamation(connection: HomeConnection, use: Use, typed: str) -> 
     Raises `RefusedError` during a mass change that is not acknowledged, and while the catalog is incomplete.
     """
     await _check_calm(connection)
-    return _plan(*await _survey(connection, typed), use)
+    # A full holder could not take the rewritten snapshots, which would then lose their copies.
+    forgets = use is Use.OLDER or bool((await ask_status(connection.link)).refusing)
+    return await _plan(*await _survey(connection, typed), use, forgets=forgets)
 
 
 async def _check_calm(connection: HomeConnection) -> None:
@@ -74,24 +80,24 @@ async def _check_calm(connection: HomeConnection) -> None:
         )
 
 
-def _plan(survey: SpaceSurvey, folder: SurveyedFolder, use: Use) -> Reclamation:
+async def _plan(survey: SpaceSurvey, folder: SurveyedFolder, use: Use, *, forgets: bool) -> Reclamation:
     group = folder.groups.get(use, VersionGroup())
-    versions, size, whole_files = group.versions, group.size, group.versions
-    if use is Use.OLDER:
-        if folder.returned and group.snapshots:
-            raise RefusedError(
-                f"Nothing was removed, because only earlier snapshots have {folder.returned}, which is on your disk.",
-                "Back up the folder first.",
-            )
-        whole_files = survey.find_shown_only_by(group.snapshots)
-        versions, size = [*versions, *whole_files], size + sum(one.size for one in whole_files)
+    further = set(survey.find_shown_only_by(group.snapshots) if forgets else ()).difference(group.versions)
+    if returned := sorted(survey.returned.intersection(one.key for one in further)):
+        raise RefusedError(
+            f"Nothing was removed, because only earlier snapshots have {returned[0]}, which is on your disk.",
+            "Back up the folder first.",
+        )
+    views = await survey.needed.contents.look_up_all(one.key for one in further)
+    whole_files = [one for one in further if not views[one.key].versions] + ([] if use is Use.OLDER else group.versions)
     return Reclamation(
         use,
         folder.key,
-        tuple(sorted(versions, key=lambda one: (-one.size, one.key, one.digest))),
-        size,
+        tuple(sorted((*group.versions, *further), key=lambda one: (-one.size, one.key, one.digest))),
+        group.size + sum(one.size for one in further),
         len({one.key for one in whole_files if not folder.has_on_disk(one)}),
         tuple(one.id for one in survey.needed.select(group.snapshots)),
+        forgets,
     )
 
 
@@ -102,50 +108,45 @@ async def reclaim(connection: HomeConnection, plan: Reclamation) -> int:
     """
     async with snapshots_turn(connection.home.root, lock_of(plan.key)):  # no backup of the folder runs meanwhile
         await _check_calm(connection)
-        if plan.use is Use.OLDER:
-            await _remove_earlier_versions(connection, plan)
-        else:
-            await _remove_files(connection, plan)
+        survey, folder = await _survey(connection, plan.key)
+        if await _plan(survey, folder, plan.use, forgets=plan.forgets) != plan:
+            message = f"Nothing was removed, because {plan.key} has changed meanwhile."
+            raise ChangedError(message, "Run the command again.")
+        versions = folder.groups.get(plan.use, VersionGroup()).versions
+        await _remove_from_snapshots(connection, plan)
+        await _remove_from_catalog(connection, plan.use, versions)
     await count_needed(connection)
     return await _count_remaining(connection, plan.versions)
 
 
-async def _check_unchanged(connection: HomeConnection, plan: Reclamation) -> tuple[SpaceSurvey, SurveyedFolder]:
-    survey, folder = await _survey(connection, plan.key)
-    if _plan(survey, folder, plan.use) != plan:
-        raise ChangedError(f"Nothing was removed, because {plan.key} has changed meanwhile.", "Run the command again.")
-    return survey, folder
-
-
-async def _remove_files(connection: HomeConnection, plan: Reclamation) -> None:
-    """Remove whole files from the snapshots, and then from the catalog."""
+async def _remove_from_snapshots(connection: HomeConnection, plan: Reclamation) -> None:
+    if not plan.snapshots:
+        return
+    if plan.forgets:  # by a keep rule, which spares a snapshot as long as the newer ones have fewer intact copies
+        choice = SnapshotChoice(folder=(plan.key,), own=True, forgettable=frozenset(plan.snapshots))
+        await forget_snapshots(connection, choice, KeepRules(last=1))
+        return
     async with snapshot_service(connection) as service:
-        survey, _ = await _check_unchanged(connection, plan)
-        views = await survey.needed.contents.look_up_all(one.key for one in plan.versions)
-        if showing := [one for one in survey.needed.snapshots if one.id in plan.snapshots]:
-            await service.take_out([KeyRange.only(key) for key in views], showing)
-        listed = {version_id(view.current): key for key, view in views.items() if view.current}
-        async for removed in connection.files().remover.remove(sorted(listed.values()), None, listed.__contains__):
-            if removed.error is not None:
-                raise removed.error
+        showing = [one for one in await find_recorded_snapshots(connection) if one.id in plan.snapshots]
+        await service.take_out(_ranges_of(plan.versions), showing)
 
 
-async def _remove_earlier_versions(connection: HomeConnection, plan: Reclamation) -> None:
-    """Forget the snapshots of a plan, and remove those of its versions that are in no snapshot.
-
-    Both steps are taken as by keep rules, which spare a version as long as the newer ones have fewer intact copies.
-    """
-    _, folder = await _check_unchanged(connection, plan)
-    if plan.snapshots and folder.newest:
-        await forget_snapshots(connection, SnapshotChoice([*plan.snapshots, folder.newest.id]), KeepRules(last=1))
+async def _remove_from_catalog(connection: HomeConnection, use: Use, versions: Sequence[VersionEntry]) -> None:
+    """Remove those of some versions that no snapshot shows any more. A file that has changed meanwhile stays."""
     async with snapshot_service(connection):
-        needed = await NeededData.open(connection.link, await connection.contents())
-        going = {(one.key, one.digest) for one in plan.versions}
-        ranges = _ranges_of(plan.versions)
+        needed, ranges = await NeededData.open(connection.link, await connection.contents()), _ranges_of(versions)
+        going = {(one.key, one.digest) for one in versions}
         going -= {(one.key, one.digest) async for one, _ in needed.pages.versions(ranges)}
-        listed = [need.version async for need in needed.in_catalog(ranges) if need.version]
-        earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), needed)
-        await earlier.remove([one for one in listed if (one.key, one.digest) in going], by_rules=True)
+        views = await needed.contents.look_up_all(sorted({key for key, _ in going}))
+        listed = [one for view in views.values() for one in view.versions if (one.key, one.digest) in going]
+        if use is Use.OLDER:
+            earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), needed)
+            await earlier.remove(sorted(listed, key=lambda one: one.key), by_rules=True)
+        elif use is Use.EXCLUDED:
+            keys, ids = sorted({one.key for one in listed}), {version_id(one) for one in versions}
+            async for removed in connection.files().remover.remove(keys, None, ids.__contains__):
+                if removed.error is not None:
+                    raise removed.error
 
 
 async def _count_remaining(connection: HomeConnection, versions: Sequence[VersionEntry]) -> int:

@@ -62,8 +62,6 @@ class SurveyedFolder(Struct):
     """The folder on the disk, if this computer has made the `newest` snapshot from one."""
     excluded_size: int = 0
     """The bytes of its excluded files, including those that are pinned or protected."""
-    returned: str = ""
-    """The stored path of a file that is on the disk again, but that only earlier snapshots have; empty if none is."""
 
     @property
     def is_backup(self) -> bool:
@@ -109,6 +107,8 @@ class SpaceSurvey:
         self._histories: dict[str, _History] = {}
         self.needed = needed
         self.folders: dict[str, SurveyedFolder] = {}
+        self.returned = set[str]()
+        """The stored paths of the files that are on the disk again, but that only earlier snapshots have."""
 
     @classmethod
     async def take(cls, connection: HomeConnection) -> SpaceSurvey:
@@ -122,13 +122,15 @@ class SpaceSurvey:
         return survey
 
     def find_shown_only_by(self, snapshots: int) -> list[VersionEntry]:
-        """Return the versions of removed files that would be lost if some snapshots were forgotten."""
-        return [
-            history.versions[digest]
-            for history in self._histories.values()
-            for digest, showing in history.snapshots.items()
-            if not history.view.versions and not showing & ~snapshots
-        ]
+        """Return the versions that would go if some snapshots were forgotten."""
+        found = []
+        for history in self._histories.values():
+            view = history.view
+            staying = set(view.versions).difference(superseded(view, {one.dot for one in view.versions}, self._now))
+            for digest, showing in history.snapshots.items():
+                if showing and not showing & ~snapshots and history.versions[digest] not in staying:
+                    found.append(history.versions[digest])
+        return found
 
     async def _find_series(self) -> None:
         home = self._connection.home
@@ -235,7 +237,7 @@ class SpaceSurvey:
         elif view.versions:
             return None
         elif is_passed_over and folder.has_on_disk(sample):
-            folder.returned = view.key
+            self.returned.add(view.key)
             return Use.CURRENT
         else:
             use = Use.DELETED

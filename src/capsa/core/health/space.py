@@ -185,10 +185,10 @@ def _advise_freeing(one: SpaceUse, place: Place) -> Advice:
             return advise(
                 "Run: `capsa free {what} {folder} --target={target}`", what=one.use, folder=one.name, target=target
             )
-        case Use.PACKS if place.kind is PlaceKind.HOLDERS:
-            return advise("Run: `capsa compact`")
+        case Use.PACKS if place.short:
+            return advise("Repacking needs some room, so free something else first. Then run: `capsa compact`")
         case Use.PACKS:
-            return advise("Run `capsa compact`, and then: `capsa bin empty --target={target}`", target=target)
+            return advise("Run `capsa compact`, and then: `capsa bin empty`")
         case Use.BIN | Use.TARGET_BIN:
             return advise("Run: `capsa bin empty --target={target}`", target=one.name or None)
         case Use.MEMBER:

@@ -28,9 +28,10 @@ EXPLANATION: Final = (
     "needs a yes at a terminal or --yes. It never changes your original files, or the newest snapshot of a folder.\n\n"
     "'excluded' removes the stored files that the folder's backup now excludes, also from earlier snapshots. 'deleted' "
     "removes the files that only earlier snapshots have. 'older' removes the earlier versions of files, and forgets "
-    "the snapshots that have them. Named and pinned snapshots keep their files.\n\n"
-    "The command then compacts the packs and, after a second question, empties the whole bin of this computer or of "
-    "the target, as 'capsa bin empty' does. Everywhere else, the space returns when the bin there expires.\n\n"
+    "the snapshots that have them. While another member has no space for you, all three forget those snapshots. "
+    "Named and pinned snapshots keep their files.\n\n"
+    "After a second question, the command then empties the whole bin of this computer, or of the target that you "
+    "name, as 'capsa bin empty' does. Everywhere else, the space returns when the bin there expires.\n\n"
     "'local-copy' deletes the backup's copy in the data directory, once its other copies are verified. Later backups "
     "keep none either, until you back up with --local-copy yes."
 )
@@ -91,33 +92,37 @@ async def _free_files(connection: HomeConnection, plan: Reclamation, options: Na
     screen.say(f"Moved {count_of(removed, 'version')} to the bin.")
     if staying:
         stay = count_of(staying, "version stays", "versions stay")
-        screen.warn(f"{stay}, because the newer data does not have as many intact copies yet.")
+        screen.warn(
+            f"{stay}, because no newer backup has as many intact copies yet. Plug in all targets or switch on the "
+            "other computers, and back up. If that backup does not fit, exclude its new files for now."
+        )
     code = await _return_space(connection, options, screen) if removed else None
     return Exit.FAILED if staying else code
 
 
 async def _return_space(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit | None:
-    """Compact the packs that removed files share with others, and empty the bin that the options name."""
+    """Empty the bin that the options name. A full target or holder has no room for compacted packs."""
+    if options.target is not None:
+        return await empty_target(connection, options.target, screen, yes=options.yes)
+    if options.keep_bin:
+        return None
     try:
         with Progress(screen, "compact") as progress:
             await compact(connection, progress=progress)
     except CapsaError as error:  # emptying the bin may make the room that compaction needs
         screen.note(safe_line(f"The packs were not compacted: {error.message}"))
-    if options.target is not None:
-        return await empty_target(connection, options.target, screen, yes=options.yes)
-    if not options.keep_bin:
-        await empty_here(connection, screen, yes=options.yes)
+    await empty_here(connection, screen, yes=options.yes)
     return None
 
 
 def _describe(plan: Reclamation, named_max: int) -> str:
-    lines = [safe_line(f"This frees up to {show_size(plan.size)} of {_NOUNS[plan.use]} in the stored {plan.key}:")]
+    lines = [safe_line(f"This deletes these stored versions from {plan.key}, and frees up to {show_size(plan.size)}:")]
     lines += [f"{show_size(one.size):>10}  {safe_line(one.key)}" for one in plan.versions[:named_max]]
     if (more := len(plan.versions) - named_max) > 0:
         lines.append(f"  and {more:,} more, which --dry-run lists")
     if plan.snapshots:
         snapshots = count_of(len(plan.snapshots), "earlier snapshot")
-        lines.append(f"It forgets {snapshots}." if plan.use is Use.OLDER else f"They are removed from {snapshots}.")
+        lines.append(f"It forgets {snapshots}." if plan.forgets else f"They are removed from {snapshots}.")
     if plan.not_on_disk:
         lines.append(f"The folder on your disk no longer has {plan.not_on_disk:,} of these files, so no copy remains.")
     if plan.use is Use.EXCLUDED:
