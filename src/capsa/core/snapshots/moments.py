@@ -17,7 +17,6 @@ from msgspec import Struct
 
 from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import MONTHS, WEEKDAYS, parse_day
-from capsa.core.text.times import show_moment as show_moment  # noqa: PLC0414 - the inverse of `parse_moment`
 from capsa.errors import UsageError
 
 EXAMPLES: Final = "2026-12-15, '15 Dec 2026 03:00', yesterday or '3 days ago'"

@@ -406,8 +406,8 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
                 "Two copies of a data directory were in use, and both changed its catalog "
                 f"({count_of(forks, 'device')}).",
                 advise(
-                    "The next backup or `capsa put PATH` there merges the changes, so that nothing is lost. Use only one "
-                    "copy from now on."
+                    "The next backup or `capsa put PATH` there merges the changes, so that nothing is lost. "
+                    "Use only one copy from now on."
                 ),
             )
         )
