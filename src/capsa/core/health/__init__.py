@@ -3,5 +3,6 @@
 `files` decides how safe the files are, `targets` what each target has of them, and `sentences` words the result.
 `totals` adds up the figures of the owner's computers.
 
-May use, of the packages beside it: `catalog`, `control`, `copies`, `files`, `peers`, `snapshots`, `store`, `text`.
+May use, of the packages beside it: `catalog`, `control`, `copies`, `files`, `keystore`, `peers`, `snapshots`,
+`store`, `text`.
 """

@@ -40,7 +40,7 @@ export async function changePassphrase(has) {
   };
   const done = await askForm(has ? "Change the passphrase" : "Set a passphrase", "Save", send,
     h("p", {}, "The passphrase applies only to this computer. If you forget it, your 24 recovery words set a new one."),
-    has && secret("old", "Current passphrase", "current-password", true), newFields(!has),
+    has && secret("old", "Current passphrase", "current-password", true), ...newFields(!has),
     has && h("p", {}, button("I forgot it …", forgotten, { look: "plain" })));
   if (done) await afterChange(done);
 }
@@ -55,7 +55,7 @@ export async function resetPassphrase() {
     h("p", {}, "Your 24 recovery words prove that these files are yours. The files and the words stay the same."),
     h("div", { class: "field" }, h("label", { for: "field-words" }, "Recovery words"),
       h("textarea", { id: "field-words", name: "words", rows: 4, required: true, autofocus: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false" })),
-    newFields(false));
+    ...newFields(false));
   if (done) await afterChange(done);
   return done !== null;
 }
