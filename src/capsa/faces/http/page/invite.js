@@ -30,10 +30,10 @@ const askAboutRouter = (router) => askForm("Invite a person", "Make the invite",
 
 // Return the warning for an invite that may not work from another household, with what can be done about it.
 function reachWarning(made, router, isLocal) {
-  const remedy = router.map_port ? `${router.sentence} ${router.advice}`
+  const remedy = router.map_port ? `${router.sentence} ${router.advice}${router.state === "open" ? "" : " Make a new invite when the router forwards a port."}`
     : `For another household, ${isLocal ? "" : "open capsa at the computer itself, "}choose “Ask the router” under Settings, and make a new invite.`;
   return h("div", { class: "reach" },
-    warning(made.warning, remedy, "You can still send this invite: it also works if the other person lets capsa ask their router."),
+    warning(made.warning, remedy, "You can still send this invite: it also works if the other person lets capsa ask their router, and sends you their contact card."),
     router.state === "failed" && otherWays(false));
 }
 
