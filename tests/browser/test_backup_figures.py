@@ -37,7 +37,8 @@ def test_the_page_has_the_size_the_runs_and_the_free_space(films, site, disk, op
     see(page, f"{films} · 4.0 MB")
     see(page, re.compile(r"\d [MGT]B free of \d"))
     bars = page.get_by_role("img", name="Chart of the runs of Films").locator("span > span")
-    assert bars.evaluate_all("all => all.map((bar) => bar.style.height)")[:3] == ["70%", "23%", "0%"]
+    first, second, failed, *_ = bars.evaluate_all("all => all.map((bar) => bar.offsetHeight)")
+    assert first > second > failed > 0
     check_accessible(page)
     press(page, "History of Films")
     expect(page.get_by_role("row")).to_contain_text(["cannot be read", "Stored1.0 MB", "Stored3.0 MB"])

@@ -1,6 +1,9 @@
-"""A disk counts beside a friend's computer wherever the web UI says where files are."""
+"""Where the web UI says that files are, for somebody with a friend: on a disk too, and without a local copy."""
 
 from __future__ import annotations
+
+import os
+import re
 
 import pytest
 from playwright.sync_api import expect
@@ -27,3 +30,16 @@ def test_the_disk_is_among_the_places_of_a_file_and_counts_without_the_friend(si
     page.get_by_role("button", name="What if Ben").press("Enter")
     see(page, "This counts the copies on USB-1.")
     expect(page.get_by_text("single copy")).to_be_hidden()
+
+
+def test_the_local_copy_is_switched_off_for_a_friends_copy(site, open_page, tmp_path):
+    (films := tmp_path / "Films").mkdir()
+    (films / "sea.bin").write_bytes(content := os.urandom(3_000_000))
+    run_well(site.home, "backup", str(films), "--every", "12h")
+    page = open_page("#/backups/")
+    see(page, "Your stored data takes 3.0 MB")
+    press(page, "Switch off …: local copy of Films")
+    see(page, "restoring a file needs Ben")
+    press(page, "Switch off")
+    see(page, re.compile(r"Your stored data takes [\d.]+ kB"))
+    assert site.file("GET", "Films/sea.bin").body == content

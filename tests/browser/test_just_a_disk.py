@@ -5,26 +5,18 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import tempfile
-from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
 
 import capsa
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
+from tests.browser.disks import disk
 from tests.browser.waiting import PATIENCE_MS, see
 from tests.faces.http.websites import website
 
+__all__ = ["disk"]
 pytestmark = pytest.mark.big
-
-
-@pytest.fixture
-def disk():
-    """A folder on another file system than the test's files."""
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as mounted:
-        (folder := Path(mounted, "USB-1")).mkdir()
-        yield folder
 
 
 def describe(folder):
@@ -116,6 +108,8 @@ def back_up(page, disk):
     see(page, "no damage was found")
     see(page, "can be unplugged")
     check_accessible(page)
+    page.get_by_role("link", name="Documents", exact=True).click()
+    expect(page.get_by_role("row", name="film.bin")).to_contain_text("on your backup storage")
     return " ".join(re.findall("[a-z]+", kit))
 
 

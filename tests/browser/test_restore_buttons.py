@@ -61,7 +61,10 @@ def test_a_photo_is_restored_from_its_viewer_its_details_and_its_tile(pictures, 
 def test_earlier_days_show_the_thumbnail_of_a_photo_that_is_gone(pictures, site, open_page):
     (pictures / "IMG_2.jpg").unlink()
     TODAY_IN_PROCESSES.ask(site.home, "backup", str(pictures))
-    page = open_page("#/past/%2FPictures%2F")
+    page = open_page("#/past/")
+    see(page, "Choose a folder")
+    check_accessible(page)
+    page.get_by_role("link", name="Pictures", exact=True).click()
     page.get_by_role("slider").press("Home")
     row = page.get_by_role("row", name="IMG_2.jpg")
     expect(row.locator("img")).to_be_visible()

@@ -10,7 +10,7 @@ export const kindOf = (type) => KINDS.find(([start]) => type?.startsWith(start))
 // In how many copies a file is, and whether that is well: `look` is "good", "warn" or "".
 export function copiesOf({ copies, offloaded, safe_on_targets: isOnTargets }) {
   if (!copies) return { text: "from another computer", look: "" };
-  if (isOnTargets) return { text: "on a backup disk or bucket", look: "good" };
+  if (isOnTargets) return { text: "on your backup storage", look: "good" };
   // The API's numbers include the local copy. The setting counts only remote copies, and so does the web UI.
   const [made, wanted] = [copies.durable, copies.wanted].map((number) => Math.max(0, number - (offloaded ? 0 : 1)));
   if (!wanted) return { text: "no remote copies", look: "" };

@@ -89,7 +89,7 @@ class Folder {
     this.making = button("New folder", () => this.makeFolder(), { picture: "plus" });
     this.adding = [button("Add folder", () => chooseFolder(this.prefix), { picture: "folder", class: "wide" }), button("Add files", () => chooseFiles(this.prefix), { picture: "upload", look: "primary" })];
     const itself = folderOf(prefix);
-    this.restoring = button("Restore this folder", () => this.restorer([itself])(), { picture: "again", hidden: true });
+    this.restoring = button("Restore this folder", () => this.restorer([itself])(), { picture: "again", look: "primary", hidden: true });
     for (const one of [this.making, ...this.adding]) one.hidden = true;
     this.tools = !shelf.own ? this.buttons([itself])
       : [iconButton("download", prefix ? "Download this folder" : "Download everything", () => download([itself]).catch(notifyProblem)), ...(prefix ? [iconButton("more", "Actions for this folder", () => this.openMenu(itself))] : [])];
@@ -208,7 +208,7 @@ class Folder {
     if (this.crumbs) this.crumbs.hidden = Boolean(this.text);
     this.rows.element.classList.toggle("found", Boolean(this.text));
     this.rows.element.classList.toggle("tiles", this.tiles);
-    this.rows.element.classList.toggle("restorable", all.some(({ key }) => this.backupOf(key)));
+    this.rows.element.classList.toggle("restorable", all.slice(0, FOUND_MAX).some(({ key }) => this.backupOf(key))); // folders come first
     this.tiling.setAttribute("aria-pressed", this.tiles);
     const none = !all.length && this.whole;
     if (none) this.rows.clear();
@@ -216,8 +216,7 @@ class Folder {
     for (const one of this.tools) one.hidden = Boolean(this.text) || (none && !this.prefix);
     this.notes.hidden = this.earlier.hidden = Boolean(this.text);
     this.making.hidden = Boolean(this.text) || !this.takesUploads;
-    this.restoring.hidden = Boolean(this.text) || !this.backupOf(this.prefix);
-    this.restoring.classList.toggle("primary", !this.takesUploads);
+    this.restoring.hidden = Boolean(this.text) || this.takesUploads || !this.backupOf(this.prefix);
     for (const one of this.adding) one.hidden = none || this.making.hidden; // an empty folder has them in its middle
     if (!none) {
       if (!this.rows.element.isConnected) this.body.replaceChildren(this.rows.element);

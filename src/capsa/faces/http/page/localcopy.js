@@ -48,6 +48,7 @@ export function localCopyCard({ folders, other_places: places }, { bytes, bucket
     h("p", { class: "quiet" }, measured?.directory ?? "In capsa's data directory"),
     h("p", {}, measured ? `Your stored data takes ${size(measured.size)} on this computer, which has ${size(measured.free)} free.` : "Measuring its size …"),
     h("p", { class: "note" }, "With this encrypted copy, you can restore files without a backup disk or another computer. ",
-      places.length ? "If it is switched off, data still stays here until its other copies are verified, and so do the catalog and small pieces." : "You can switch it off once another place has your backups."),
-    active.length > 0 && h("ul", { class: "switches" }, active.map((backup) => folderRow(backup, places))));
+      places.length ? "If you switch it off, data leaves this computer once its other copies are verified. The catalog and small pieces of files stay." : "You can switch it off once another place has your backups."),
+    active.length ? h("ul", { class: "switches" }, active.map((backup) => folderRow(backup, places)))
+      : h("p", { class: "note" }, "Each folder that you back up on this page gets a switch here."));
 }

@@ -59,10 +59,15 @@ export async function makeSnapshot(folder) {
 // What stands where no snapshot shows a folder: the folders that have some.
 function none(folder, snapshots) {
   const others = [...new Set(snapshots.map(({ prefix }) => prefix))].filter((prefix) => `${prefix}/`.startsWith(folder)).sort();
-  return h("div", {}, h("h1", {}, folder.split("/").at(-2) ?? "Files"), empty("clock", "No earlier days yet",
+  const heading = h("h1", {}, folder.split("/").at(-2) ?? "Files");
+  if (others.length) {
+    const links = others.map((prefix) => h("a", { class: "button", href: pastHash(`${prefix}/`) }, picture("folder"), prefix));
+    return h("div", {}, heading, empty("clock", "Choose a folder", "You can see and restore these folders as they were on earlier days.", ...links),
+      h("p", { class: "others" }, button("Make a snapshot now", () => makeSnapshot(folder), { look: "plain" })));
+  }
+  return h("div", {}, heading, empty("clock", "No earlier days yet",
     "A snapshot lets you see and restore everything as it is now, whatever you change or remove later.",
-    button("Make a snapshot now", () => makeSnapshot(folder), { look: "primary" }), h("a", { class: "button", href: hashOf(folder) }, "Back to today")),
-  others.length > 0 && h("p", { class: "others" }, "There are earlier days of: ", others.flatMap((prefix, index) => [index ? ", " : "", h("a", { href: pastHash(`${prefix}/`) }, prefix)])));
+    button("Make a snapshot now", () => makeSnapshot(folder), { look: "primary" }), h("a", { class: "button", href: hashOf(folder) }, "Back to today")));
 }
 
 class Past {

@@ -10,7 +10,7 @@ const OUTCOMES = {
   incomplete: { name: "Incomplete", look: "warn", mark: "!" },
   failed: { name: "Failed", look: "bad", mark: "×" },
 };
-const UNCOPIED = "Stored on this computer, but no separate disk or bucket could be updated at that time";
+const UNCOPIED = "Stored on this computer, but no separate disk or cloud storage could be updated at that time";
 
 const newData = (run) => (run.new_bytes ? size(run.new_bytes) : "none");
 
@@ -29,14 +29,18 @@ function tally(runs) {
   }).join(", ");
 }
 
+function runRows(run) {
+  const { name, look } = OUTCOMES[run.outcome];
+  const reason = run.outcome === "uncopied" ? UNCOPIED : run.reason;
+  return h("tbody", {},
+    h("tr", {}, h("td", {}, dayAndTime(run.began)), h("td", { class: look }, name), h("td", { class: "number" }, newData(run))),
+    reason !== "" && h("tr", {}, h("td", { colspan: 3, class: "note" }, reason)));
+}
+
 function openRuns(key, runs) {
-  const row = (run) => h("tr", {},
-    h("td", {}, dayAndTime(run.began)),
-    h("td", {}, h("span", { class: OUTCOMES[run.outcome].look }, OUTCOMES[run.outcome].name), h("div", { class: "note" }, run.outcome === "uncopied" ? UNCOPIED : run.reason)),
-    h("td", { class: "number" }, newData(run)));
   openDialog(`History of ${key}`, h("table", { class: "history" },
     h("thead", {}, h("tr", {}, h("th", {}, "Started"), h("th", {}, "Result"), h("th", { class: "number" }, "New data"))),
-    h("tbody", {}, runs.map(row).reverse())));
+    runs.map(runRows).reverse()));
 }
 
 // Return the chart of a backup's runs, the oldest on the left; nothing before the first run.
