@@ -243,8 +243,11 @@ class Trial:
 
     async def _awaits_other_target(self, version: VersionEntry) -> bool:
         """Whether a version is still to be copied from another target, as after a recovery from that target."""
+        target = self._target
+        if target is None or target.is_current or target.fault:
+            return False
         [places] = await locate_versions(self._link, [version], home=self._device)
-        return places.is_only_on_targets and not (self._target and self._target.id in places.targets)
+        return bool(places.targets) and target.id not in places.targets
 
     async def _fetch(self, version: VersionEntry, parts: Sequence[range], sink: Discard) -> Outcome:
         mark = mark_of(version, *(place for part in parts for place in (part.start, part.stop)))
