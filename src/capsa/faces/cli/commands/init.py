@@ -55,7 +55,7 @@ def main(options: Namespace, screen: Screen) -> None:
     show_new_home(
         found_network(root, name=name, passphrase=passphrase, copies=copies), screen, with_ids=options.verbose
     )
-    screen.say(advise("\n`capsa kit` makes a page to print, with these words.").text)
+    screen.say(advise("\n`capsa kit` makes a recovery kit with these words.").text)
     screen.say(advise("Next, back up a folder to a disk: `capsa backup FOLDER --to DISK`").text)
     screen.say("To back up with friends, see 'capsa help invite'.")
 

@@ -64,7 +64,7 @@ def main(options: Namespace, screen: Screen) -> None:
     run(_check_is_new(invite, name, screen))
     home = run(join_network(root, invite, name=name, passphrase=new_passphrase(options, screen)))
     show_new_home(home, screen, admitted=home.admitted)
-    screen.say(advise("\n`capsa kit` makes a page to print, with these words and members' addresses.").text)
+    screen.say(advise("\n`capsa kit` makes a recovery kit with these words and members' addresses.").text)
     if home.admitted:
         screen.say("\nYou are a member. Start the node with 'capsa up'.")
     else:
