@@ -148,7 +148,7 @@ class _Ending(Struct):
         """Fetch the earlier files if the owner wants the local copy back. The backup is complete without them."""
         summary = self.summary
         try:
-            if await fetch_local_copy(self.connection, summary.key):
+            if await fetch_local_copy(self.connection, summary.key, self.order.progress):
                 summary.remote = 0
         except CapsaError as error:
             summary.warnings += (f"The local copy of {summary.key} is not complete. {error.message} {error.hint}",)

@@ -17,7 +17,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import BATCH_MAX
 from capsa.client.needs.offload import FileOffloader, ask_room
-from capsa.client.scan.jobs import Batches, Job
+from capsa.client.scan.jobs import Batches, Job, Progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.copies.offload import TINY_SIZE_MAX
 from capsa.core.files.restore_paths import Selection
@@ -88,8 +88,8 @@ async def drop_local_copy(connection: HomeConnection, key: str) -> int:
     return await connection.files().shedder.shed_folder(key)
 
 
-async def fetch_local_copy(connection: HomeConnection, key: str) -> bool:
-    """Fetch the local copy of a folder if the owner has asked for it after a time without one; return whether so.
+async def fetch_local_copy(connection: HomeConnection, key: str, progress: Progress) -> bool:
+    """Fetch the local copy of a folder if the owner has asked for it back; return whether it was asked for.
 
     Raises `NoSpaceError` before anything is fetched if it would not fit, and the first error if a file is out of reach.
     The next call then tries again.
@@ -105,7 +105,7 @@ async def fetch_local_copy(connection: HomeConnection, key: str) -> bool:
             f"It needs up to {show_size(size)}, but this computer has room for {show_size(room.room)}.",
             at_terminal("To do without it, back up with --local-copy no."),
         )
-    fetcher = FileOffloader(link, contents, home=home.node, undo=True)
+    fetcher = FileOffloader(link, contents, home=home.node, undo=True, progress=progress)
     if errors := [one.error async for one in fetcher.offload_under(Selection(key)) if one.error is not None]:
         raise errors[0]
     _write_note(home.root, key, _KEEPS)

@@ -298,7 +298,8 @@ async def schedule_local_copy(connection: HomeConnection, key: str, choice: Lite
 async def choose_local_copy(connection: HomeConnection, key: str, choice: Literal["auto", "yes", "no"]) -> None:
     """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
     note_choice(connection.home.root, key, choice)
-    if any(rule.key == key and rule.local_copy != choice for rule in kept_rules(connection.home.root)):
+    # A schedule with `auto` follows the note.
+    if any(rule.key == key and rule.local_copy not in (choice, "auto") for rule in kept_rules(connection.home.root)):
         await schedule_local_copy(connection, key, choice)
 
 

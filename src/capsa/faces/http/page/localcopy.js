@@ -27,7 +27,7 @@ async function switchOff({ key, folder }, places) {
 }
 
 async function switchOn({ key }) {
-  const text = "New and changed files are kept on this computer again. Files that have already left it are not fetched back.";
+  const text = "New and changed files are kept on this computer again. The next backup also fetches the earlier files back, if they fit.";
   if (await ask(`Switch on the local copy of ${key}?`, text, "Switch on")) await call("POST", LOCAL_COPY, { key, keep: true });
 }
 
