@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 from contextlib import closing
 
 from capsa.advice import Advice, advise
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import read_phrase
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.keystore.keychain import recall_keys
 from capsa.api.keystore.unattended import (
     CREDENTIAL,
     WAYS,
-    does_file_unlock,
+    can_service_open,
     passphrase_file,
     renew_saved,
     was_node_given_passphrase,
@@ -61,7 +59,7 @@ async def _warn_if_node_is_locked_out(home: Home) -> Advice:
     if not (file or was_given or settings_or_defaults(home.root).scheduled):
         return Advice()
     # The keychain has the keys themselves, so a new passphrase does not affect it.
-    if await does_file_unlock(home) or await asyncio.to_thread(recall_keys, home):
+    if await can_service_open(home):
         return Advice()
     if was_given:
         return advise(
