@@ -16,9 +16,8 @@ from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash, last_backup
 from capsa.api.backup.progress import BackupProgress, running_backups
 from capsa.api.backup.settled import check_folder
-from capsa.api.copies.local_copy import keeps_local_copy
+from capsa.api.copies.local_copy import find_other_places, keeps_local_copy
 from capsa.api.desktop.local_folders import typed_folder, usual_folders
-from capsa.api.desktop.space import find_other_places
 from capsa.api.health.notifications import notifier_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import without_links
