@@ -18,8 +18,8 @@ from capsa.core.snapshots.moments import (
     parse_retention,
     parse_since,
     parse_time_of_day,
-    show_moment,
 )
+from capsa.core.text.times import show_moment
 from capsa.errors import UsageError
 from tests.core.snapshots.dated import BERLIN, berlin
 

@@ -22,8 +22,10 @@ const bannerOf = (safety, text) => ({ safety, messages: text ? [{ text, buttons:
 const UPLOADING = bannerOf("working", "Files are being stored. Keep this page open.");
 const SILENT = "The node on this computer does not answer: nothing is kept safe now.";
 
-const messageRow = ({ text, buttons }, addition) =>
-  h("div", { class: "message" }, h("p", {}, text, addition), buttons.length > 0 && h("p", { class: "actions" }, buttons.map(remedyButton)));
+function messageRow({ text, buttons }, addition) {
+  const useful = buttons.filter(({ link }) => !link || link !== location.hash);
+  return h("div", { class: "message" }, h("p", {}, text, addition), useful.length > 0 && h("p", { class: "actions" }, useful.map(remedyButton)));
+}
 
 // Keep the banner in `place` true for as long as the page is open.
 export function showHealth(place) {
@@ -55,8 +57,8 @@ export function showHealth(place) {
   function show() {
     const uploading = (queue.left || heard !== stored) && ["safe", "empty"].includes(told.safety);
     const banner = uploading ? UPLOADING : told;
-    if (shown === JSON.stringify(banner)) return;
-    shown = JSON.stringify(banner);
+    if (shown === JSON.stringify([banner, location.hash])) return;
+    shown = JSON.stringify([banner, location.hash]);
     const { safety, messages: [first, ...further] } = banner;
     const drill = told.drilled && safety === "safe" && h("small", { class: "quiet" }, ` A trial recovery passed on ${day(told.drilled)}.`);
     const [look, picture] = LOOKS[safety] ?? LOOKS.risk;
@@ -72,6 +74,7 @@ export function showHealth(place) {
   };
   document.addEventListener("visibilitychange", soon);
   addEventListener("hashchange", soon);
+  addEventListener("hashchange", show);
   addEventListener("capsa:changed", soon);
   addEventListener("capsa:cut", soon);
   queue.addEventListener("change", () => {
