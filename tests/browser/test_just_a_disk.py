@@ -96,11 +96,12 @@ def back_up(page, disk):
     press(page, "Use it for backups")
     see(page, "USB-1: has everything")
     press(page, "Choose a folder …", "Documents", "Back up this folder")
-    see(page, "files are safe on USB-1")
+    expect(page.locator(".health")).to_contain_text("recovery", timeout=PATIENCE_MS)
     expect(page.get_by_text("Invite somebody")).to_be_hidden()
     press(page, "Show and print")
     kit = page.frame_locator("iframe").locator(".words").inner_text()
     press(page, "I have the words on paper")
+    see(page, "files are safe on USB-1")
 
     page.get_by_role("link", name="Backups", exact=True).click()
     see(page, "Last stored")
