@@ -102,7 +102,7 @@ async def fetch_local_copy(connection: HomeConnection, key: str, progress: Progr
     size = sum([one.size async for one in preview.offload_under(Selection(key))])
     if (room := await ask_room(link)) and size > room.room:
         raise NoSpaceError(
-            f"It needs up to {show_size(size)}, but this computer has room for {show_size(room.room)}.",
+            f"It needs up to {show_size(size)}, but only {show_size(room.room)} fit on this computer.",
             at_terminal("To do without it, back up with --local-copy no."),
         )
     fetcher = FileOffloader(link, contents, home=home.node, undo=True, progress=progress)

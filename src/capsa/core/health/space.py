@@ -114,7 +114,7 @@ class Ranking(Struct, frozen=True):
             verb = "has" if len(self.place.names) == 1 else "have"
             lack = f"{join(self.place.names)} {verb} no more space for your files."
         if not self.items:
-            return f"{lack} capsa stores little there, so other files must make room."
+            return f"{lack} capsa stores little there, so the space must come from other files."
         return f"{lack} Of capsa's data there, these take the most:"
 
 
@@ -186,7 +186,7 @@ def _advise_freeing(one: SpaceUse, place: Place) -> Advice:
                 "Run: `capsa free {what} {folder} --target={target}`", what=one.use, folder=one.name, target=target
             )
         case Use.PACKS if place.short:
-            return advise("Repacking needs some room, so free something else first. Then run: `capsa compact`")
+            return advise("Repacking needs some space, so free something else first. Then run: `capsa compact`")
         case Use.PACKS:
             return advise("Run `capsa compact`, and then: `capsa bin empty`")
         case Use.BIN | Use.TARGET_BIN:

@@ -148,7 +148,7 @@ def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
 
 
 def test_the_verdict_comes_first_and_then_what_to_do() -> None:
-    assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:3] == [
+    assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:4] == [
         "degraded: The disk is full: nothing new is stored on it. Your files are safe on",
         "  other computers.",
         "  to do      Free some disk space. 'capsa du' shows what takes the space, and",
