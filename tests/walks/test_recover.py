@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import tempfile
 from datetime import UTC, datetime
 
 import pytest
@@ -87,8 +88,14 @@ def test_a_lost_computer_is_replaced_and_a_stolen_one_is_revoked(walker, street)
     assert re.search("laptop .* revoked", type_lines(walker, "ben", "capsa members --all"))
 
 
-def test_a_disk_and_the_words_are_enough(walker, street, tmp_path):
-    (disk := tmp_path / "usb").mkdir()
+@pytest.fixture
+def disk():
+    """A folder on another file system than the test's files, so that it counts as a copy."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
+        yield folder
+
+
+def test_a_disk_and_the_words_are_enough(walker, street, disk):
     walker.set_up("ann")
     type_lines(walker, "ann", "capsa init --name Ann --copies 1 --no-passphrase", "capsa up")
     type_lines(walker, "ann", f"capsa backup ~/Documents --daily 03:00 --to {disk}")
