@@ -75,7 +75,7 @@ def test_programs_are_told_the_same(pair: tuple[Path, Path, NodeProcess]) -> Non
 @pytest.mark.full
 def test_what_is_left_is_counted(pair: tuple[Path, Path, NodeProcess]) -> None:
     ann, _, ben = pair
-    left = {"files": 1, "lost": 0, "one_copy": 1, "fewer": 1, "unknown": 0, "safe": True}
+    left = {"files": 1, "lost": 0, "one_copy": 1, "fewer": 1, "unknown": 0, "safe": True, "targets": []}
     left |= {"older": 0, "in_snapshots": 0, "names": [], "fetchable": 0, "fetchable_size": 0, "unlisted": 0}
     left |= {"others": [], "others_counted": True, "offloaded_short": 0, "metadata": 0, "silent": []}
     for name in ("ben", "attic", ben.node):
