@@ -45,7 +45,7 @@ def test_only_a_home_whose_page_was_opened_notifies_unless_that_is_set(tmp_path,
 
 
 def test_a_name_stays_text():
-    alarm = Alarm(Problem.BACKUP, AlarmEvent.BEGAN, '-<a href="x">\\n & failed. Add --meant.', 0.0)
+    alarm = Alarm(Problem.BACKUP, AlarmEvent.BEGAN, '-<a href="x">\\n & failed.', 0.0)
     assert notification("/bin/notify-send", alarm)[-1] == '-&lt;a href="x"&gt;\\\\n &amp; failed.'
     assert notification("/bin/osascript", alarm)[-1] == '-<a href="x">\\n & failed.'
 

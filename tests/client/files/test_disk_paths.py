@@ -22,5 +22,5 @@ def test_a_path_is_told_as_text() -> None:
 
 
 def test_a_name_that_a_file_system_does_not_take_has_a_hint() -> None:
-    assert "such a name" in hint_on_name(OSError(errno.EILSEQ, ""))
+    assert "such a name" in hint_on_name(OSError(errno.EILSEQ, "")).text
     assert hint_on_name(OSError(errno.EACCES, "")) == ""

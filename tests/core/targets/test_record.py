@@ -36,7 +36,7 @@ def test_a_bucket_is_recorded_without_its_credentials():
     address = TargetAddress(b"s3://backups/ann", b"", "https://s3.example.net", "eu", b"/home/ann/key")
     assert RecordedTarget.of(TargetLine(BUCKET.id, "cloud", address, 0)) == BUCKET
     command = "capsa target add s3://backups/ann --endpoint https://s3.example.net --region eu --credentials FILE"
-    assert command in advise_on_target(BUCKET)
+    assert command in advise_on_target(BUCKET).text
 
 
 def test_a_folder_with_any_name_can_be_recorded():
@@ -66,7 +66,7 @@ def test_a_revoked_computers_target_is_reported_until_it_is_used_or_forgotten(su
 
 def test_advice_on_a_lost_computer_names_its_replacement_and_has_no_commands_in_the_web_ui():
     advice = remedy([Gap(LOST, "laptop")])
-    assert "'capsa recover --replaces aibaeaqcaiba' if this computer replaces it" in advice
+    assert "'capsa recover --replaces aibaeaqcaiba' if this computer replaces it" in advice.text
     assert advice.web.endswith("If it is lost, replace it, or remove it under Network.")
     assert advise_on_target(USB).web == "Add it again or forget it under Backups."
 
@@ -81,11 +81,11 @@ def test_a_folder_of_windows_is_recorded_with_a_slash_and_shown_as_it_is_typed(t
     for written in (target, replace(target, location=typed)):  # release 0.4.0 wrote the second form
         first, second = TargetsRecord.parse(replace(RECORD, targets=(written, BUCKET)).encode()).targets
         assert (first.typed_location, second) == (typed, BUCKET)
-        assert typed in advise_on_target(first)
+        assert typed in advise_on_target(first).text
 
 
 @pytest.mark.parametrize("location", ["sftp://nas/backups", "rclone:drive"])
 def test_a_target_of_an_unknown_kind_is_named_and_hides_no_other(location):
     record = replace(RECORD, targets=(later := replace(BUCKET, location=location), USB))
     assert TargetsRecord.parse(record.encode()) == record
-    assert "upgrade capsa" in advise_on_target(later)
+    assert "upgrade capsa" in advise_on_target(later).text

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from capsa.advice import at_terminal
 from capsa.errors import BusyError, NoSpaceError
 from capsa.faces.http.target_jobs import TargetJob, TargetJobs
 
@@ -21,7 +22,7 @@ async def test_a_target_has_one_job_at_a_time_and_its_failure_ends_no_other():
         return "It was updated."
 
     async def full(count):
-        raise NoSpaceError("USB-2 is full.", "Add --force.")
+        raise NoSpaceError("USB-2 is full.", at_terminal("Add --force."))
 
     async with asyncio.TaskGroup() as tasks:
         jobs = TargetJobs(tasks)

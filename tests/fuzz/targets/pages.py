@@ -150,7 +150,7 @@ def _settings(data: bytes) -> None:
 def _targets(data: bytes) -> None:
     record = TargetsRecord.parse(data)
     assert TargetsRecord.parse(record.encode()) == record
-    assert all(advise_on_target(one).isprintable() for one in record.targets)
+    assert all(advise_on_target(one).text.isprintable() for one in record.targets)
 
 
 def _forms(pages: list[bytes]) -> list[bytes]:

@@ -14,6 +14,7 @@ from msgspec.structs import astuple, replace
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of, describe
+from capsa.core.encoding import without_added
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.filenames import spell, unspell
 from capsa.core.files.names import last_part
@@ -108,6 +109,8 @@ def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     fields = [_TAG, *astuple(labels)]
     if labels.filing is None:  # the last field: without it, the labels of S3 keep the bytes of their vectors
         fields.pop()
+    else:
+        fields[-1] = without_added(labels.filing, 1)
     if len(encoded := msgspec.msgpack.encode(fields)) > ATTRIBUTES_SIZE_MAX:
         raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
     return describe(version, encoded)

@@ -45,7 +45,7 @@ NOW = EARLIEST_UNIX_SECONDS + 86400
         (check_capacity(capacity=900, used=500, disk=ROOMY), OK, "55 %"),
         (check_capacity(capacity=100, used=96, disk=ROOMY), NOTE, "Nearly all"),
         (check_capacity(capacity=100, used=200, disk=ROOMY), NOTE, "Nearly all"),
-        (check_clock(NOW), OK, "no other node"),
+        (check_clock(NOW), OK, "seems right"),
         (check_clock(0.0), ERROR, "wrong by years"),
         (check_clock(LATEST_UNIX_SECONDS), ERROR, "wrong by years"),
         (check_clock(float("nan")), ERROR, "wrong by years"),
