@@ -6,7 +6,7 @@ from typing import Final
 
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import YEARS as WORKLOAD
-from capsa.testing.swarm.years.plans import Does, Feature, YearsPlan
+from capsa.testing.swarm.years.plans import Does, YearsPlan
 from tests.mutants.mutant import Edit, Mutant, mutant
 
 
@@ -42,10 +42,6 @@ def _holders_are_revoked(plan: YearsPlan) -> bool:
 
 def _a_theft_is_undone(plan: YearsPlan) -> bool:
     return in_order(plan, Does.STEAL, Does.RECOVER, Does.REWIND)
-
-
-def _a_disk_is_left_behind(plan: YearsPlan) -> bool:
-    return Feature.TARGET in plan.features and in_order(plan, Does.SYNC, Does.REPLACE)
 
 
 YEARS: Final[tuple[Mutant, ...]] = (
@@ -170,21 +166,6 @@ YEARS: Final[tuple[Mutant, ...]] = (
 """,
         ),
         needs=_a_theft_is_undone,
-        workload=WORKLOAD,
-    ),
-    mutant(
-        "the advice on a lost disk names no target that exists",
-        {Invariant.BACKUP_HEALS, Invariant.GREEN_IN_THE_END},
-        Edit(
-            "core/targets/record.py",
-            """
-        id=target.id[:ID_SHOWN],  # a new disk of this computer may have the same name
-""",
-            """
-        id=target.id[-ID_SHOWN:],
-""",
-        ),
-        needs=_a_disk_is_left_behind,
         workload=WORKLOAD,
     ),
 )

@@ -7,6 +7,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from capsa.advice import advise
 from capsa.client.snapshots import renewal
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
@@ -187,3 +188,11 @@ def test_lives_with_a_rare_coincidence_end_well(seed):
 def test_lives_with_a_target_end_well(seed):
     account = WORKLOADS[YEARS].live(draw_years(seed))
     assert not account.invariant, format_account(account)
+
+
+@pytest.mark.full
+def test_advice_that_does_not_help_fails_a_life(monkeypatch):
+    wrong = advise("Run `capsa target add DISK`, or `capsa target remove {name}`.", name="no such target")
+    monkeypatch.setattr("capsa.api.targets.records.advise_on_target", lambda target: wrong)
+    account = WORKLOADS[YEARS].live(draw_years(412007))
+    assert account.invariant and "is no longer updated" in format_account(account)

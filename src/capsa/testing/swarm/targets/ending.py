@@ -31,6 +31,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.versions import version_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Outcome
+from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.files import Safety
 from capsa.core.schedule import DAY
 from capsa.errors import CapsaError, NotFoundError
@@ -38,6 +39,7 @@ from capsa.testing.swarm.targets.media import Shelf
 from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified
 from capsa.testing.swarm.targets.plans import ends_with_clearance
 from capsa.testing.swarm.targets.recoveries import Recoveries, can_read, file_of
+from capsa.testing.swarm.targets.remedies import follow_remedies
 from capsa.testing.swarm.targets.statements import Statements
 from capsa.testing.swarm.targets.troubles import Troubles
 from capsa.testing.swarm.violations import Invariant, violated
@@ -110,6 +112,8 @@ class Ending:
             await asyncio.sleep(HEARD_SECONDS)
         if self._troubles.has_harmed:
             await owner.run_verify(how, deep=True)
+        if isinstance(in_vain := await cast.command(how, follow_remedies), Finding):
+            violated(Invariant.NO_FALSE_ALARM, f"{home} has followed {in_vain.remedy!r}, and says {in_vain.message!r}")
         await cast.command(how, partial(self._acknowledge, home))
         if not owner.folder(home).read():
             owner.folder(home).change(self._chance, cast.host(home).clock.now())

@@ -269,6 +269,9 @@ class Ending:
                 health = await self._verdicts.ask(home, locked=False)
                 if health is None or key not in health.sentence:
                     return f"no computer backs up {key}, and {home} says {health!r}"
+                advised = {one.action for notice in health.notices for one in notice.advice.remedies}
+                if advised.isdisjoint(("resume", "recover")):
+                    return f"no computer backs up {key}, and {home} does not say how to continue: {health!r}"
         return ""
 
     async def _run_again(self) -> str:

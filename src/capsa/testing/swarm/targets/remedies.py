@@ -1,0 +1,38 @@
+"""The simulated owner of disks follows the remedies of the status, and checks that each has ended its warning."""
+
+from __future__ import annotations
+
+from capsa.advice import Advice, Remedy
+from capsa.api.backup.targets import sync_targets
+from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.verdict import assess
+from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.run import dismiss_restore
+from capsa.core.health.diagnosis.findings import Finding
+
+
+async def follow_remedies(connection: HomeConnection) -> Finding | None:
+    """Follow one remedy of each finding; return a finding that has outlasted a remedy which reported success."""
+    for finding in (await assess(connection, None)).verdict.findings:
+        for remedy in Advice.of(finding.advice).remedies:
+            if not remedy.placeholders and await _carry_out(connection, remedy):
+                if finding in (await assess(connection, None)).verdict.findings:
+                    return finding
+                break
+    return None
+
+
+async def _carry_out(connection: HomeConnection, remedy: Remedy) -> bool:
+    """Run a remedy that gives up no data; return whether it was run, and has reported success."""
+    match remedy.words:
+        case ("target", "sync"):
+            return all(update.state == "current" for update in await sync_targets(connection))
+        case ("restore", folder, "--dismiss"):
+            await dismiss_restore(connection, folder)
+        case ("acknowledge",):
+            await acknowledge(connection)
+        case ("acknowledge", folder) if not folder.startswith("--"):
+            await acknowledge(connection, folder)
+        case _:
+            return False
+    return True
