@@ -5,6 +5,6 @@ node. `folders` changes the schedule, `backups` stores it in the network, and `r
 computer. `restore_plan` chooses the folders to restore there, and `restored` remembers those that are back.
 `targets` continues with the targets of a lost computer, or forgets them.
 
-May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `publications`, `restore`, `snapshots`,
-`targets`, `thumbnails`.
+May use, of the packages beside it: `backup`, `copies`, `files`, `home`, `keystore`, `publications`, `restore`,
+`snapshots`, `targets`, `thumbnails`.
 """
