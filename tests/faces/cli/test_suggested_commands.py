@@ -103,8 +103,9 @@ def test_every_remedy_is_a_whole_command_in_which_each_name_arrives(name):
     assert not faults, "\n".join(faults)
 
 
-def test_no_remedy_answers_its_own_question():
-    assert not [place for place, advice in advice_with("a") for one in advice.remedies if "--yes" in one.arguments]
+@pytest.mark.parametrize("word", ["--yes", "<", ">", "|", "&&"])
+def test_no_remedy_answers_its_own_question_or_needs_the_syntax_of_a_shell(word):
+    assert not [place for place, advice in advice_with("a") for one in advice.remedies if word in one.arguments]
 
 
 def test_every_command_that_other_text_mentions_exists_with_its_options():

@@ -103,7 +103,7 @@ async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
             "ruled out, or your catalog is incomplete. The bin may have the only good copies of your files.",
             advise(
                 "Run `capsa target sync`, and see `capsa status`.",
-                web="Choose Update now under Backups, and see 'capsa status'.",
+                web="Choose Update now under Backups.",
             ),
         )
 
@@ -174,6 +174,6 @@ def _refusal(line: TargetLine, reason: str, advice: Hint = "") -> RefusedError:
         advice
         or advise(
             "Run `capsa target sync` and `capsa status`, and follow their advice.",
-            web="Choose Update now under Backups and 'capsa status', and follow their advice.",
+            web="Choose Update now under Backups, and follow its advice.",
         ),
     )

@@ -106,9 +106,7 @@ class PutSources(Struct, frozen=True):
                 if not (isinstance(one, Job) and one.is_folder and one.key in self.unfinished):
                     yield one
         elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
-            hint = at_terminal(
-                "Store its present content through stdin: `capsa put - --as={key} < {path}`", key=key, path=path
-            )
+            hint = at_terminal("To store its present content, pipe it into: `capsa put - --as={key}`", key=key)
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
             yield _job_of(path, key, AttributeReader(self.exclusions.warn))

@@ -144,7 +144,6 @@ def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | No
                 advise(
                     "Name the bucket again with `capsa up --store URL`. To start with an empty store on this disk, "
                     "delete store/ in the data directory.",
-                    web="To start with an empty store on this disk, delete store/ in the data directory.",
                 ),
             )
         return None

@@ -16,7 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.advice import at_terminal
+from capsa.advice import advise
 from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -57,7 +57,7 @@ class CatalogLostError(NotFoundError):
             return
         super().__init__(
             "A part of your catalog is damaged or lost on every computer.",
-            at_terminal(
+            advise(
                 "If this lasts, stop the node and run `capsa recover --home NEW --replaces NAME` with this "
                 "computer's name: the new data directory reads the rest, and earlier catalogs."
             ),

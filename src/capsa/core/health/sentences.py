@@ -39,6 +39,7 @@ _FIRST_PLACE: Final = advise(
 _OTHER_DISK: Final = Advice(
     "Add a target on another disk, or invite a person.", "Add another disk, or invite a person.", _NEW_PLACES
 )
+_SYNC_NOW: Final = advise("Run `capsa target sync`.", web="Update your disk.")
 _SYNC: Final = advise(
     "Run `capsa target sync` while a target is plugged in.",
     web="Plug in your disk, and update it.",
@@ -213,7 +214,10 @@ class _Describer:
         return _tell_places([place for place in self._judgment.places if place.is_independent], self._now, also=False)
 
     def _advise_sync(self) -> Hint:
-        return "" if any(line.is_busy and not line.shares_disk for line in self._facts.targets) else _SYNC
+        separate = [line for line in self._facts.targets if not line.shares_disk]
+        if any(line.is_busy for line in separate):
+            return ""
+        return _SYNC_NOW if any(line.is_present for line in separate) else _SYNC
 
     # --- members
 

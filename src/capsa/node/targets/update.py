@@ -414,7 +414,6 @@ class TargetUpdater(Component):
                 "The target keeps its last state, because this computer has lost its newest catalog.",
                 advise(
                     "Run `capsa doctor`. To recover from the target, use `capsa recover --home DIR --from DISK`.",
-                    web="Run 'capsa doctor'.",
                 ),
             )
 

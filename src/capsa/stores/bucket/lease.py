@@ -258,7 +258,7 @@ class Lease:
                 advise(
                     "Check --store and the service. If they are permanently gone, stop the node and delete store/ in "
                     "the data directory.",
-                    web="If they are permanently gone, stop the node and delete store/ in the data directory.",
+                    web="Check the address of the bucket, and the service.",
                 ),
             )
         self.found_empty = True

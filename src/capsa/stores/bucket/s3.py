@@ -217,7 +217,7 @@ def _explain(text: str, *, writing: bool) -> CapsaError:
             "The bucket's service does not know this region.",
             advise(
                 "Name its region with --store-region, which overrides AWS_REGION. Cloudflare R2 needs 'auto'.",
-                web="Cloudflare R2 needs 'auto'.",
+                web="Name its region. Cloudflare R2 needs 'auto'.",
             ),
         )
     if not status and "CaUsedAsEndEntity" in text:

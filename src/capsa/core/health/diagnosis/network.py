@@ -109,7 +109,6 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
         advise(
             "Open the port in the firewall, or forward it in the router and set its address with "
             "`capsa up --advertise URL`. Otherwise this node works only while it can connect to a member.",
-            web="Otherwise this node works only while it can connect to a member.",
         ),
     )
 
@@ -434,7 +433,6 @@ def check_flooding(names: Sequence[str]) -> list[Finding]:
             f"Very many invites or other statements come from {listed(names)}: nobody else may be able to join soon.",
             advise(
                 "Look at `capsa members`. The network's leader can stop this with `capsa revoke NAME --with-invitees`.",
-                web="Look at 'capsa members'.",
             ),
         )
     ]
