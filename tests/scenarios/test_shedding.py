@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 
 from capsa.api.copies.holders import describe
-from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.copies.local_copy import fetch_local_copy, wants_local_copy
 from capsa.api.copies.offload import offload
 from capsa.api.copies.verification import verify_copies
 from capsa.api.files.put import put_sources
@@ -262,6 +262,7 @@ def test_auto_counts_what_a_run_adds_and_stays_with_its_choice(among, tmp_path):
         (folder / "second").write_bytes(net.world.chance.randbytes(2 * MIB))
         assert not await auto()
         assert await net.at("ann", wants_local_copy, sources, "yes")
+        assert await net.at("ann", fetch_local_copy, "films", lambda size: None)  # as that backup does at its end
         stored = await net.at("ann", put_sources, sources, PutOptions(local_copy=False))
         assert [one.local for one in stored] == [False, False]
         assert not await auto()
